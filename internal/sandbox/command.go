@@ -16,8 +16,8 @@ type CommandRules struct {
 	// user's supplementary groups. So if the user has such a group, for example for a project, most
 	// commands run without mounts unless Conceal is set.
 	Conceal bool
-	// All grants that the worker offers. No command can change a folder that is granted for
-	// reading.
+	// Grants has all grants that the worker offers. No command can change a folder that is granted
+	// for reading.
 	Grants Grants
 	// Plain runs the commands without the sandbox. The other fields then have no effect.
 	Plain bool
@@ -28,8 +28,8 @@ type Command struct {
 	// Argv is the command line. A name without a slash is searched in the PATH of Env, and a
 	// relative path begins at the working directory.
 	Argv, Env []string
-	// Folders are the command's own. The first one is its working directory, unless Dir names
-	// another one.
+	// Folders are the command's private folders. The first one is its working directory, unless Dir
+	// names another one.
 	Folders []string
 	Dir     string
 	// MustCreate makes Start return a *ClosedError if the command could not create files directly
@@ -55,7 +55,7 @@ type Linger struct {
 	// The processes are stopped after this much idle time. They are idle while they hardly use the
 	// processor, write nothing, and wait for no "sleep" of a script.
 	Idle time.Duration
-	Most time.Duration // they are stopped after this time, idle or not
+	Most time.Duration // the processes are stopped after this time, idle or not
 
 	// If the first process has died of the signal Warning, the others may be saving their state.
 	// They then get at least the time in Warned. Warning is the signal of Tree.Warn.
@@ -63,9 +63,9 @@ type Linger struct {
 	Warned  time.Duration
 }
 
-// first returns how long the other processes get at first, after the first process has ended with
-// the given status.
-func (l Linger) first(status syscall.WaitStatus) time.Duration {
+// firstPeriod returns how long the other processes get before the first check for idleness.
+// status is that of the first process.
+func (l Linger) firstPeriod(status syscall.WaitStatus) time.Duration {
 	if status.Signaled() && status.Signal() == l.Warning {
 		return max(l.Idle, l.Warned)
 	}

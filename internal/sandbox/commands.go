@@ -15,7 +15,12 @@ import (
 	"farm/internal/sandbox/confine"
 )
 
-// CheckCommands is like CheckPrograms, for commands.
+// This file is the worker's side of running commands. Commands keeps a pool of pairs, each a guard
+// with its supervisor. Start takes a pair from the pool, sends it the command, and returns a Tree.
+// The Tree receives the supervisor's status messages, and finally returns the pair to the pool.
+
+// CheckCommands returns an error that names the mechanism which this system lacks for commands, or
+// nil.
 func CheckCommands() error { return checkCommands() }
 
 var checkCommands = sync.OnceValue(func() error { return tryPair(protection{}) })
@@ -31,9 +36,11 @@ func tryPair(protected protection) error {
 
 // Commands runs commands. It is safe for concurrent use.
 type Commands struct {
-	hidden, work, readOnly []string
-	noMounts               atomic.Bool // the system has refused mounts
-	// Commands avoid mounts, whose user namespace would take the user's project groups from them.
+	hidden, work []string    // as in CommandRules
+	readOnly     []string    // this binary
+	noMounts     atomic.Bool // the system has refused mounts
+	// keepsGroups makes commands avoid mounts, whose user namespace would take the user's project
+	// groups from them. See mounts.go.
 	keepsGroups bool
 	grants      Grants
 	plain       bool
@@ -61,36 +68,39 @@ func NewCommands(rules CommandRules) *Commands {
 	return c
 }
 
-// protection resolves the protected paths, and divides them between mounts and Landlock. If the
-// parameter mounts is true, mounts cover the paths that exist and contain no work folder.
-func (c *Commands) protection(mounts bool) (p protection) {
+// protection resolves the protected paths, and divides them between mounts and Landlock. With
+// useMounts, mounts cover the paths that exist and contain no work folder.
+func (c *Commands) protection(useMounts bool) protection {
+	var p protection
 	for _, path := range c.work {
 		p.Hidden = append(p.Hidden, realPath(path))
 	}
-	work := slices.Clone(p.Hidden)
-	// sort adds each path to covered if a mount can protect it, and to other if Landlock must.
-	sort := func(paths []string, covered, other *[]string) {
+	workFolders := slices.Clone(p.Hidden)
+	// divide adds each path to the list of the mechanism that protects it.
+	divide := func(paths []string, byMount, byLandlock *[]string) {
 		for _, path := range paths {
 			path = realPath(path)
 			_, err := os.Stat(path)
-			if mounts && err == nil && !slices.ContainsFunc(work, func(w string) bool { return confine.Within(w, path) }) {
-				*covered = append(*covered, path)
+			liesInPath := func(folder string) bool { return confine.Within(folder, path) }
+			if useMounts && err == nil && !slices.ContainsFunc(workFolders, liesInPath) {
+				*byMount = append(*byMount, path)
 			} else {
-				*other = append(*other, path)
+				*byLandlock = append(*byLandlock, path)
 			}
 		}
 	}
-	sort(slices.Concat(c.hidden, existing(c.foundHidden(mounts)), disks()), &p.CoveredHidden, &p.Hidden)
-	sort(c.readOnly, &p.CoveredReadOnly, &p.ReadOnly)
-	// confine.Cover needs a hidden folder.
-	if mounts && len(p.CoveredHidden) == 0 {
+	hidden := slices.Concat(c.hidden, existing(c.foundHidden(useMounts)), blockDevices())
+	divide(hidden, &p.CoveredHidden, &p.Hidden)
+	divide(c.readOnly, &p.CoveredReadOnly, &p.ReadOnly)
+	// confine.Cover needs a hidden folder, so without one Landlock must protect everything.
+	if useMounts && len(p.CoveredHidden) == 0 {
 		return c.protection(false)
 	}
 	return p
 }
 
-// disks returns the devices through which root could read hidden files.
-func disks() (paths []string) {
+// blockDevices returns the devices through which root could read hidden files.
+func blockDevices() (paths []string) {
 	if os.Geteuid() != 0 {
 		return nil
 	}
@@ -105,11 +115,11 @@ func disks() (paths []string) {
 
 // inodes returns the inodes that the protected paths have now. A supervisor protects only the files
 // that existed at its start, so it cannot be reused after one of them was replaced.
-func (c *Commands) inodes() (found []uint64) {
+func (c *Commands) inodes() (list []uint64) {
 	for _, path := range slices.Concat(c.hidden, c.readOnly, c.foundHidden(!c.noMounts.Load())) {
-		found = append(found, inodeOf(path))
+		list = append(list, inodeOf(path))
 	}
-	return found
+	return list
 }
 
 // inodeOf returns 0 for a missing file.
@@ -121,31 +131,33 @@ func inodeOf(path string) uint64 {
 
 // pair is the worker's side of a guard and its supervisor.
 type pair struct {
-	guard     *exec.Cmd
-	link      *link
-	protected protection
-	inodes    []uint64       // of the protected paths, at the pair's start
-	mounts    bool           // it was started for a command that wanted mounts
-	settings  []settingsFile // root's ssh settings, of which its commands see copies
-	folder    uint64         // inode of the folder of its last command, whose rules it still has
+	guard      *exec.Cmd
+	link       *link
+	protected  protection
+	inodes     []uint64       // of the protected paths, at the pair's start
+	forMounts  bool           // it was started for a command that wanted mounts
+	settings   []settingsFile // root's ssh settings, of which its commands see copies
+	lastFolder uint64         // inode of the folder of its last command, whose Landlock rules it may still have
 }
 
+// startPair starts a guard, which starts its supervisor, and waits until both are ready.
 func startPair(protected protection) (*pair, error) {
-	l, theirs, err := newLink()
+	l, childEnd, err := newLink()
 	if err != nil {
 		return nil, err
 	}
-	protected.MaxLandlock, protected.Patience = maxLandlock, killTimeout
-	p := &pair{guard: roleCommand(guardRole, guardAttr(protected), theirs), link: l, protected: protected}
+	protected.MaxLandlock = maxLandlock
+	protected.Patience = killTimeout
+	p := &pair{guard: roleCommand(guardRole, guardAttr(protected), childEnd), link: l, protected: protected}
 	err = p.guard.Start()
-	_ = theirs.Close()
+	_ = childEnd.Close()
 	if err != nil {
 		l.close()
 		return nil, err
 	}
 	confine.LowerPriority(p.guard.Process) // commands inherit it
 	if err = l.awaitReady(guardRole, protected); err == nil {
-		l.restart() // the supervisor answers from now on, with a new gob stream
+		l.resetStreams() // the supervisor answers from now on, with a new gob stream
 		err = l.awaitReady(supervisorRole, protected)
 	}
 	if err != nil {
@@ -171,41 +183,46 @@ func (p *pair) abandon() {
 	go p.close()
 }
 
-// take returns an idle pair whose protection is still right, or else a new pair. It prefers the
+// takePair returns an idle pair whose protection is still right, or else a new pair. It prefers the
 // pair whose last command had the folder with the given inode.
-func (c *Commands) take(folder uint64, mounts bool, settings []settingsFile) (*pair, error) {
+func (c *Commands) takePair(folderInode uint64, useMounts bool, settings []settingsFile) (*pair, error) {
 	inodes := c.inodes()
-	for p := c.takeIdle(folder); p != nil; p = c.takeIdle(folder) {
-		if p.mounts != mounts || !slices.Equal(p.settings, settings) { // one new pair takes its place
+	for p := c.takeIdle(folderInode); p != nil; p = c.takeIdle(folderInode) {
+		if p.forMounts != useMounts || !slices.Equal(p.settings, settings) {
+			// A new pair replaces this one. The other idle pairs may suit later commands.
 			p.close()
 			break
 		}
 		if slices.Equal(p.inodes, inodes) && p.link.connected() {
 			return p, nil
 		}
-		p.close()
+		p.close() // it is outdated or dead
 	}
 	if c.plain {
 		return c.startPlain(inodes)
 	}
-	protected := c.protection(mounts)
+	protected := c.protection(useMounts)
 	for _, f := range settings {
 		protected.Copied = append(protected.Copied, f.path)
 	}
 	p, err := startPair(protected)
 	if err != nil && !slices.Equal(inodes, c.inodes()) { // a path has vanished before its mount
-		return c.take(folder, mounts, settings)
+		return c.takePair(folderInode, useMounts, settings)
 	}
 	// The system may refuse mounts. If a pair without them starts, later pairs do not try.
-	if err != nil && mounts {
-		p, err = startPair(c.protection(false))
+	if err != nil && useMounts {
+		useMounts = false
+		settings = nil // their copies need mounts
+		p, err = startPair(c.protection(useMounts))
 		c.noMounts.Store(err == nil)
-		mounts, settings = false, nil
 	}
-	if err == nil {
-		p.inodes, p.mounts, p.settings = inodes, mounts, settings
+	if err != nil {
+		return nil, err
 	}
-	return p, err
+	p.inodes = inodes
+	p.forMounts = useMounts
+	p.settings = settings
+	return p, nil
 }
 
 // startPlain returns a new pair for commands without the sandbox.
@@ -217,14 +234,15 @@ func (c *Commands) startPlain(inodes []uint64) (*pair, error) {
 	return p, err
 }
 
-func (c *Commands) takeIdle(folder uint64) *pair {
+// takeIdle removes a pair from the pool, or returns nil if the pool is empty.
+func (c *Commands) takeIdle(folderInode uint64) *pair {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.idle) == 0 {
 		return nil
 	}
 	// Without a pair for this folder, take the one that has been idle longest.
-	i := max(slices.IndexFunc(c.idle, func(p *pair) bool { return p.folder == folder }), 0)
+	i := max(slices.IndexFunc(c.idle, func(p *pair) bool { return p.lastFolder == folderInode }), 0)
 	p := c.idle[i]
 	c.idle = slices.Delete(c.idle, i, i+1)
 	return p
@@ -244,7 +262,7 @@ func (c *Commands) Start(cmd Command) (*Tree, error) {
 	}
 	// The descriptors for the supervisor, in the order that it expects: standard output, standard
 	// error, any lock, any standard input.
-	var output []int
+	var descriptors []int
 	for _, f := range []*os.File{cmd.Stdout, cmd.Stderr} {
 		if f == nil {
 			var err error
@@ -253,53 +271,68 @@ func (c *Commands) Start(cmd Command) (*Tree, error) {
 			}
 			defer f.Close()
 		}
-		output = append(output, int(f.Fd()))
+		descriptors = append(descriptors, int(f.Fd()))
 	}
-	folder := inodeOf(cmd.Folders[0])
-	mounts := c.wantsMounts(cmd)
+	folderInode := inodeOf(cmd.Folders[0])
+	useMounts := c.wantsMounts(cmd)
 	var settings []settingsFile
-	if mounts && os.Geteuid() != 0 {
+	if useMounts && os.Geteuid() != 0 {
 		settings = c.rootsSSHSettings(cmd)
 	}
-	p, err := c.take(folder, mounts, settings)
+	p, err := c.takePair(folderInode, useMounts, settings)
 	if err != nil {
 		return nil, err
 	}
 	if cmd.MustCreate {
-		if err := p.protected.checkOpen(cmd.Dir); err != nil {
+		if err := p.protected.checkCanCreate(cmd.Dir); err != nil {
 			c.putIdle(p)
 			return nil, err
 		}
 	}
-	p.folder = folder
+	p.lastFolder = folderInode
 	access := c.grants.access(cmd.Folders, cmd.Grants)
-	r := &run{Argv: cmd.Argv, Env: cmd.Env, Folders: cmd.Folders, Dir: cmp.Or(cmd.Dir, cmd.Folders[0]), Memory: cmd.Memory, Grace: cmd.Grace, Linger: cmd.Linger, Access: access}
-	if cmd.Umask != nil {
-		r.HasUmask, r.Umask = true, int(*cmd.Umask&0o777)
+	request := newRunRequest(cmd, access)
+	if request.HasLock {
+		descriptors = append(descriptors, int(cmd.Lock.Fd()))
 	}
-	if cmd.Lock != nil {
-		r.HasLock = true
-		r.PassLock = len(access.ReadOnly) == 0 || !withinAny(realPath(cmd.Lock.Name()), access.ReadOnly)
-		output = append(output, int(cmd.Lock.Fd()))
+	if request.HasInput {
+		descriptors = append(descriptors, int(cmd.Stdin.Fd()))
 	}
-	if cmd.Stdin != nil {
-		r.HasInput = true
-		output = append(output, int(cmd.Stdin.Fd()))
-	}
-	err = p.link.send(order{Run: r}, output...)
+	err = p.link.send(order{Run: request}, descriptors...)
 	runtime.KeepAlive(cmd) // its files must stay open until their descriptors are sent
 	if err != nil {
 		p.close()
 		return nil, fmt.Errorf("%w: %w", ErrSupervisor, err)
 	}
-	t := &Tree{pair: p, sandbox: confinement{p.protected, access, r.Dir}, done: make(chan struct{})}
-	go t.follow(c, cmd.Argv[0])
+	t := &Tree{
+		pair:    p,
+		sandbox: confinement{protection: p.protected, access: access, dir: request.Dir},
+		done:    make(chan struct{}),
+	}
+	go t.receiveStatus(c, cmd.Argv[0])
 	return t, nil
+}
+
+func newRunRequest(cmd Command, access confine.Access) *runRequest {
+	r := &runRequest{
+		Argv: cmd.Argv, Env: cmd.Env, Folders: cmd.Folders, Dir: cmp.Or(cmd.Dir, cmd.Folders[0]),
+		HasLock: cmd.Lock != nil, HasInput: cmd.Stdin != nil, HasUmask: cmd.Umask != nil,
+		Memory: cmd.Memory, Grace: cmd.Grace, Linger: cmd.Linger, Access: access,
+	}
+	if r.HasUmask {
+		r.Umask = int(*cmd.Umask & 0o777)
+	}
+	if r.HasLock {
+		isReadOnly := len(access.ReadOnly) > 0 && withinAny(realPath(cmd.Lock.Name()), access.ReadOnly)
+		r.PassLock = !isReadOnly
+	}
+	return r
 }
 
 // Close ends the supervisors. Every Wait must have returned.
 func (c *Commands) Close() {
-	for p := c.takeIdle(0); p != nil; p = c.takeIdle(0) { // 0 prefers no folder
+	const anyFolder = 0
+	for p := c.takeIdle(anyFolder); p != nil; p = c.takeIdle(anyFolder) {
 		p.close()
 	}
 }
@@ -308,71 +341,73 @@ func (c *Commands) Close() {
 // waits.
 type Tree struct {
 	sandbox confinement
-	done    chan struct{}
+	done    chan struct{} // closed when exit and err are valid
 	exit    Exit
 	err     error
 
-	mu                      sync.Mutex
-	pair                    *pair // nil after the end
-	last                    news  // the supervisor's latest status message
-	stopped, killed, warned bool
+	mu                           sync.Mutex
+	pair                         *pair         // nil after the end
+	last                         statusMessage // the latest one from the supervisor
+	stopSent, killSent, warnSent bool
 }
 
-// follow receives the news about the command, and then gives the pair back.
-func (t *Tree) follow(c *Commands, name string) {
+// receiveStatus receives the supervisor's messages until the command has ended, and then returns
+// the pair to the pool. name is that of the command, for a StartError.
+func (t *Tree) receiveStatus(c *Commands, name string) {
 	defer close(t.done)
 	p := t.pair
 	for {
-		var n news
-		err := p.link.receive(&n)
+		var msg statusMessage
+		err := p.link.receive(&msg)
 		t.mu.Lock()
 		if err == nil {
-			t.last = n
+			t.last = msg
 		}
-		if err != nil || n.Ended {
+		if err != nil || msg.Ended {
 			t.pair = nil
 		}
 		t.mu.Unlock()
 		if err != nil {
 			p.close()
-			t.exit, t.err = Exit{Code: -1, Usage: t.last.Usage}, ErrSupervisor
+			t.exit, t.err = Exit{Code: noExitCode, Usage: t.last.Usage}, ErrSupervisor
 			return
 		}
-		if n.Ended {
-			t.exit, t.err = exitOf(n.Status), n.Fault.err(name)
-			t.exit.Usage, t.exit.Exceeded = n.Usage, limitErrors[n.Exceeded]
-			t.exit.CutShort, t.exit.Unfinished, t.exit.Warned = n.CutShort, n.Unfinished, n.Warned
+		if !msg.Ended {
+			continue
+		}
+		t.exit, t.err = msg.exit(), msg.Fault.err(name)
+		if msg.Exceeded == killLimit {
 			// A process has survived SIGKILL. The pair would take it for a part of the next
 			// command.
-			if n.Exceeded == killLimit {
-				p.abandon()
-				return
-			}
+			p.abandon()
+		} else {
 			c.putIdle(p)
-			return
 		}
+		return
 	}
 }
 
-// tell sends an order to the supervisor, unless *sent shows that it has gone out before. With each
-// order sent only once, the socket buffer cannot fill up, so tell never blocks.
-func (t *Tree) tell(sent *bool, o order) {
+// sendOnce sends an order to the supervisor, unless *sent shows that it has gone out before. With
+// each order sent only once, the socket buffer cannot fill up, so sendOnce never blocks.
+func (t *Tree) sendOnce(sent *bool, o order) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.pair != nil && !*sent {
 		*sent = true
-		_ = t.pair.link.send(o) // follow notices a broken link
+		_ = t.pair.link.send(o) // receiveStatus notices a broken link
 	}
 }
 
 // Stop sends SIGTERM to all processes, and SIGKILL after Command.Grace.
-func (t *Tree) Stop() { t.tell(&t.stopped, order{Stop: true}) }
+func (t *Tree) Stop() { t.sendOnce(&t.stopSent, order{Stop: true}) }
 
 // Kill sends SIGKILL to all processes.
-func (t *Tree) Kill() { t.tell(&t.killed, order{Kill: true}) }
+func (t *Tree) Kill() { t.sendOnce(&t.killSent, order{Kill: true}) }
 
 // Warn sends a signal to some of the processes. Later calls have no effect.
-func (t *Tree) Warn(s syscall.Signal, to Audience) { t.tell(&t.warned, order{Warn: s, Audience: to}) }
+func (t *Tree) Warn(s syscall.Signal, to Audience) {
+	t.sendOnce(&t.warnSent, order{Warn: s, Audience: to})
+}
 
 // Binding returns the CPUs to which one of its processes has bound itself, as last measured.
 func (t *Tree) Binding() Binding {

@@ -13,9 +13,13 @@ import (
 	"farm/internal/sandbox/confine"
 )
 
+// This file puts commands into the sandbox, in two steps. The guard makes the mounts, and gives up
+// its privileges. The supervisor inherits both, and adds the Landlock rules and the seccomp filter
+// of a command. sandbox_other.go has the stubs for other systems.
+
 // guardAttr returns the attributes of a guard.
 func guardAttr(protected protection) *syscall.SysProcAttr {
-	if len(protected.CoveredHidden) > 0 { // the pair uses mounts
+	if protected.usesMounts() {
 		return confine.CoverAttr()
 	}
 	return &syscall.SysProcAttr{Setsid: true}
@@ -23,7 +27,7 @@ func guardAttr(protected protection) *syscall.SysProcAttr {
 
 // confineGuard confines the calling thread of a guard, and with it the supervisor that it starts.
 func confineGuard(protected protection) error {
-	if len(protected.CoveredHidden) > 0 {
+	if protected.usesMounts() {
 		if err := confine.Cover(protected.CoveredHidden, protected.CoveredReadOnly, protected.Copied); err != nil {
 			return err
 		}
@@ -37,58 +41,62 @@ func confineGuard(protected protection) error {
 type confinedStarter struct {
 	family     descendants
 	protected  protection
-	current    atomic.Pointer[run] // for the broker
-	deviations atomic.Uint32       // confine.Deviations on the current command
+	current    atomic.Pointer[runRequest] // the current command, for the broker
+	deviations atomic.Uint32              // confine.Deviations on the current command
 	rules      confine.CommandRules
-	thread     chan<- *running // to a thread that has entered the rules; can be nil
+	toThread   chan<- *running // passes commands to the confined thread; nil if there is none
 }
 
 // confineSupervisor prepares a supervisor for commands in the sandbox.
 func confineSupervisor(protected protection) (family, starter, error) {
 	s := &confinedStarter{protected: protected}
 	s.rules = confine.CommandRules{Hidden: s.protected.Hidden, ReadOnly: s.protected.ReadOnly, MaxLandlock: s.protected.MaxLandlock}
-	var err error
-	s.family, err = newDescendants()
+	var familyErr error
+	s.family, familyErr = newDescendants()
 	// A command is in the Landlock domain of the thread that starts it, and could trace that thread
 	// if this process were dumpable.
-	err = errors.Join(err, unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0), s.newThread(confine.Access{}))
-	return s.family, s, err
+	dumpableErr := unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0)
+	// A first thread shows whether the system permits the confinement.
+	threadErr := s.newThread(confine.Access{})
+	return s.family, s, errors.Join(familyErr, dumpableErr, threadErr)
 }
 
 // begin passes a command to a thread that is confined as the command must be.
 func (s *confinedStarter) begin(r *running) {
-	s.current.Store(r.run)
+	s.current.Store(r.runRequest)
 	s.deviations.Store(0)
-	if s.thread == nil || !s.rules.Current(r.Access) {
+	if s.toThread == nil || !s.rules.Current(r.Access) {
 		r.err = s.newThread(r.Access)
 	}
-	// With an error, r.live starts nothing and only reports it, so it needs no confined thread.
+	// With an error, r.execute starts nothing and only reports it, so it needs no confined thread.
 	if r.err != nil {
-		go r.live()
+		go r.execute()
 	} else {
-		s.thread <- r
+		s.toThread <- r
 	}
 }
 
 // newThread replaces the thread that starts commands, and its broker.
 func (s *confinedStarter) newThread(access confine.Access) error {
-	s.idle()
-	commands, entered := make(chan *running, 1), make(chan error)
+	s.release()
+	commands := make(chan *running, 1)
+	entered := make(chan error)
 	go func() {
-		runtime.LockOSThread() // for good, so the thread ends with this function
+		runtime.LockOSThread() // never unlocked, so the thread ends with this function
 		listener, err := s.rules.Enter(access)
 		entered <- err
 		if err != nil {
 			return
 		}
-		go confine.Broker{MayReach: s.family.reaches, MayChange: s.mayChange, IsPrivate: s.isPrivate, OnDeviation: s.recordDeviation}.Serve(listener)
+		broker := confine.Broker{MayReach: s.family.containsTarget, MayChange: s.mayChange, IsPrivate: s.isPrivate, OnDeviation: s.recordDeviation}
+		go broker.Serve(listener) // on another thread, so outside the command's sandbox
 		for r := range commands {
-			r.live()
+			r.execute()
 		}
 	}()
 	err := <-entered
 	if err == nil {
-		s.thread = commands
+		s.toThread = commands
 	}
 	return err
 }
@@ -107,17 +115,19 @@ func (s *confinedStarter) isPrivate(path string) bool {
 	return withinAny(path, s.current.Load().Folders)
 }
 
-func (s *confinedStarter) recordDeviation(e confine.Deviations) { s.deviations.Or(uint32(e)) }
+func (s *confinedStarter) recordDeviation(d confine.Deviations) { s.deviations.Or(uint32(d)) }
 
-func (s *confinedStarter) finish(last *news) {
+// annotate implements starter.
+func (s *confinedStarter) annotate(last *statusMessage) {
 	last.Deviations = confine.Deviations(s.deviations.Load())
 	last.Remounted = s.rules.Remounted()
 }
 
-func (s *confinedStarter) idle() {
+// release implements starter. It ends the confined thread.
+func (s *confinedStarter) release() {
 	s.rules.Release()
-	if s.thread != nil {
-		close(s.thread)
-		s.thread = nil
+	if s.toThread != nil {
+		close(s.toThread)
+		s.toThread = nil
 	}
 }

@@ -28,8 +28,9 @@ func (d deletedFiles) addOpen(pid int, folders []string) {
 		link := procfs.Path(pid, "fd/"+strconv.Itoa(fd))
 		path, err := os.Readlink(link)
 		// Readlink fails for a very long path. Such a file counts too, because it may lie in the
-		// folders. Nlink is 0 for a deleted file.
-		if (err != nil || strings.HasSuffix(path, deletedSuffix) && withinAny(path, folders)) && unix.Stat(link, &st) == nil && st.Nlink == 0 {
+		// folders.
+		mayCount := err != nil || (strings.HasSuffix(path, deletedSuffix) && withinAny(path, folders))
+		if mayCount && unix.Stat(link, &st) == nil && st.Nlink == 0 { // no name links to the file
 			d[st.Ino] = st.Blocks * 512 // stat counts blocks of 512 bytes
 		}
 	}
@@ -42,15 +43,17 @@ func (d deletedFiles) addMapped(pid int, folders []string, assumed int64) {
 	for line := range strings.Lines(string(maps)) {
 		// A line has addresses, permissions, offset, device, inode and path. The path has \012 for
 		// a newline.
+		const addressesField, inodeField, fieldsBeforePath = 0, 4, 5
 		before, path, _ := strings.Cut(line, " /")
-		words := strings.Fields(before)
-		if len(words) != 5 || !strings.HasSuffix(path, deletedSuffix+"\n") || !withinAny("/"+strings.ReplaceAll(path, `\012`, "\n"), folders) {
+		fields := strings.Fields(before)
+		isDeleted := len(fields) == fieldsBeforePath && strings.HasSuffix(path, deletedSuffix+"\n")
+		if !isDeleted || !withinAny("/"+strings.ReplaceAll(path, `\012`, "\n"), folders) {
 			continue
 		}
-		from, to, _ := strings.Cut(words[0], "-")
+		from, to, _ := strings.Cut(fields[addressesField], "-")
 		start, _ := strconv.ParseInt(from, 16, 64)
 		end, _ := strconv.ParseInt(to, 16, 64)
-		inode, _ := strconv.ParseUint(words[4], 10, 64)
+		inode, _ := strconv.ParseUint(fields[inodeField], 10, 64)
 		if _, known := d[inode]; !known {
 			d[inode] = max(end-start, assumed)
 		}

@@ -44,6 +44,9 @@ type Usage struct {
 	Peak   int64         // highest resident memory in bytes; 0 if a small command has ended before its first measurement
 }
 
+// noExitCode is the Exit.Code of a process that has not ended by itself.
+const noExitCode = -1
+
 // Exit describes the end of a program or a command.
 type Exit struct {
 	Code   int            // exit code; -1 after a signal

@@ -62,13 +62,14 @@ func (t *Tree) Explain(messages string) (notes []string) {
 	if t.sandbox.Plain {
 		return nil
 	}
-	for _, e := range deviationTexts {
-		if t.last.Deviations&e.deviation != 0 {
-			notes = append(notes, e.text)
+	for _, row := range deviationTexts {
+		if t.last.Deviations&row.deviation != 0 {
+			notes = append(notes, row.text)
 		}
 	}
-	const killedChild = 128 // a shell adds the number of the signal
-	if t.exit.Signal == syscall.SIGSYS || t.exit.Code == killedChild+int(syscall.SIGSYS) {
+	// The seccomp filter kills a process with SIGSYS at a call of another architecture.
+	const shellSignalBase = 128 // a shell exits with this code plus the signal that killed its child
+	if t.exit.Signal == syscall.SIGSYS || t.exit.Code == shellSignalBase+int(syscall.SIGSYS) {
 		notes = append(notes, mayBeCause+"it runs no 32-bit executables; a worker with --no-sandbox does")
 	}
 	blamesOwner := t.exit.Code != 0 && containsAny(messages, ownerWords)
@@ -93,7 +94,10 @@ func (t *Tree) Explain(messages string) (notes []string) {
 // command lost its access. The next command gets a new rule. As for Explain, messages is the end of
 // the command's standard error, and Wait must have returned.
 func (t *Tree) Outdated(messages string) error {
-	if t.last.Remounted == "" || t.exit.Code == 0 && lastDenial(messages) == "" {
+	if t.last.Remounted == "" {
+		return nil
+	}
+	if t.exit.Code == 0 && lastDenial(messages) == "" { // the mount has done no harm
 		return nil
 	}
 	return fmt.Errorf("the sandbox has denied %s, which was mounted while the command ran", t.last.Remounted)
@@ -121,9 +125,8 @@ func (c confinement) ruleFor(line string) string {
 	words := strings.FieldsFunc(line, func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune("'\"`‘’:,()", r) })
 	words = words[1:min(len(words), maxSuspects)] // the first one names the tool
 	for _, path := range slices.Backward(words) {
-		if slices.ContainsFunc(denials, func(d string) bool { return slices.Contains(strings.Fields(d), strings.ToLower(path)) }) {
-			// A word of the denial itself, such as "denied", is no path, though it would pass for a
-			// new entry of the working directory.
+		// A word such as "denied" would pass for a new entry of the working directory.
+		if isDenialWord(path) {
 			continue
 		}
 		if !filepath.IsAbs(path) {
@@ -134,6 +137,12 @@ func (c confinement) ruleFor(line string) string {
 		}
 	}
 	return ""
+}
+
+// isDenialWord reports whether a word occurs in one of the denials.
+func isDenialWord(word string) bool {
+	word = strings.ToLower(word)
+	return slices.ContainsFunc(denials, func(denial string) bool { return slices.Contains(strings.Fields(denial), word) })
 }
 
 // ruleAt describes the rule for a real path, or returns "".
@@ -152,14 +161,16 @@ func (c confinement) ruleAt(path string) string {
 		}
 	}
 	folder := filepath.Dir(path)
+	byLandlock := slices.Concat(c.access.ReadOnly, c.ReadOnly, c.Hidden)
 	// Landlock needs a rule for each entry of a folder above a protected path, and the sandbox can
 	// make none if it cannot list that folder.
-	for _, way := range confine.Ways(slices.Concat(c.access.ReadOnly, c.ReadOnly, c.Hidden)) {
-		if confine.Within(folder, way) && unix.Access(way, unix.R_OK) != nil && unix.Access(path, unix.R_OK) == nil {
-			return "it cannot list " + way + ", so commands reach only granted folders there: use --grant and --use"
+	for _, ancestor := range confine.Ways(byLandlock) {
+		if confine.Within(folder, ancestor) && unix.Access(ancestor, unix.R_OK) != nil && unix.Access(path, unix.R_OK) == nil {
+			return "it cannot list " + ancestor + ", so commands reach only granted folders there: use --grant and --use"
 		}
 	}
-	for _, protected := range slices.Concat(c.access.ReadOnly, c.ReadOnly, c.Hidden) {
+	// Such a folder has no rule of its own, so its list of entries cannot change.
+	for _, protected := range byLandlock {
 		if confine.Within(protected, folder) && unix.Access(folder, unix.W_OK) == nil {
 			return fmt.Sprintf("it protects %s, so commands cannot create, rename or remove entries directly in %s: use a subfolder that exists, or --out-dir", protected, folder)
 		}
@@ -169,9 +180,9 @@ func (c confinement) ruleAt(path string) string {
 
 // generalRules describes the sandbox for a denial that names no protected path.
 func generalRules() string {
-	first := "it gives commands no privileges"
+	privileges := "it gives commands no privileges"
 	if os.Geteuid() == 0 {
-		first = "it takes root's privileges from commands"
+		privileges = "it takes root's privileges from commands"
 	}
-	return first + ", and keeps them from mounts, other processes, farm's files and new entries in the folders above those; a worker with --no-sandbox does not"
+	return privileges + ", and keeps them from mounts, other processes, farm's files and new entries in the folders above those; a worker with --no-sandbox does not"
 }

@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// family finds, measures and ends the processes of the command below a guard or supervisor.
+// family finds, measures and ends the processes of the command below a guard or supervisor. The
+// type descendants implements it on Linux, and the type session elsewhere.
 type family interface {
 	// terminate asks each process once to end.
 	terminate()
@@ -16,18 +17,18 @@ type family interface {
 	// killAll sends SIGKILL to the processes that it finds. round counts the earlier calls.
 	killAll(round int)
 	// await reaps a child of this process, and returns its status.
-	await(child int, count counter) syscall.WaitStatus
-	// empty reports whether no process is left.
-	empty(count counter) bool
+	await(child int, count usageRecorder) syscall.WaitStatus
+	// isEmpty reports whether no process is left.
+	isEmpty(count usageRecorder) bool
 	// awaitEmpty waits until no process is left.
-	awaitEmpty(count counter)
+	awaitEmpty(count usageRecorder)
 	// sample measures the processes. The memory may count shared pages several times, unless it
 	// exceeds the parameter exactAbove.
 	sample(folders []string, exactAbove int64) sample
 }
 
-// counter receives the usage of each process that a family reaps.
-type counter func(*syscall.Rusage)
+// usageRecorder receives the usage of each process that a family reaps.
+type usageRecorder func(*syscall.Rusage)
 
 // sample is one measurement of a family.
 type sample struct {
@@ -41,27 +42,29 @@ type sample struct {
 // killTimeout lets tests shorten KillTimeout.
 var killTimeout = KillTimeout
 
-// killUntil kills the family until the channel gone is closed. It returns false if that takes
-// longer than the timeout patience; 0 means no limit.
-func killUntil(f family, gone <-chan struct{}, patience time.Duration) bool {
+// killUntil kills the family again and again, until the channel gone is closed. It returns false if
+// that takes longer than the timeout; 0 means no limit.
+func killUntil(f family, gone <-chan struct{}, timeout time.Duration) bool {
 	const longestPause = time.Second
 	began := time.Now()
-	for round, pause := 0, time.Millisecond; ; round, pause = round+1, min(pause*3/2, longestPause) {
-		late := patience > 0 && time.Since(began) > patience
+	pause := time.Millisecond
+	for round := 0; ; round++ {
+		isLastRound := timeout > 0 && time.Since(began) > timeout
 		f.killAll(round)
 		select {
 		case <-gone:
 			return true
 		case <-time.After(pause):
 		}
-		if late {
+		if isLastRound {
 			return false
 		}
+		pause = min(pause*3/2, longestPause)
 	}
 }
 
 // reap is like wait4, and passes the usage of the child to count.
-func reap(which, options int, count counter) (pid int, status syscall.WaitStatus, err error) {
+func reap(which, options int, count usageRecorder) (pid int, status syscall.WaitStatus, err error) {
 	var used syscall.Rusage
 	for err = syscall.EINTR; errors.Is(err, syscall.EINTR); {
 		pid, err = syscall.Wait4(which, &status, options, &used)

@@ -5,13 +5,14 @@ import (
 	"slices"
 )
 
-// This file has the rules for hidden paths that a worker finds while it runs.
+// This file has the rules for hidden paths that a worker finds while it runs, such as the data
+// folders of the nodes on its machine.
 
 // foundPaths are the paths that HideFound has received.
 type foundPaths struct {
-	own, others []string // the arguments of HideFound
-	required    []string // those in own that no other rule hides
-	ifCovered   []string // those in others that no other rule hides; only mounts hide them
+	own, others    []string // the arguments of HideFound
+	required       []string // the paths of own that no other rule hides
+	onlyWithMounts []string // the paths of others that no other rule hides
 }
 
 // HideFound sets the real paths that later commands cannot reach besides CommandRules.Hidden. Paths
@@ -23,31 +24,32 @@ func (c *Commands) HideFound(own, others []string) {
 		return
 	}
 	required := outermost(own, c.realHidden())
-	c.found.Store(&foundPaths{own, others, required, outermost(others, slices.Concat(c.realHidden(), required))})
+	onlyWithMounts := outermost(others, slices.Concat(c.realHidden(), required))
+	c.found.Store(&foundPaths{own: own, others: others, required: required, onlyWithMounts: onlyWithMounts})
 }
 
 // outermost returns the paths that lie neither in another of the paths, nor in a hidden path. The
 // paths must be sorted, so that a folder comes before its content.
-func outermost(paths, hidden []string) (left []string) {
+func outermost(paths, hidden []string) (kept []string) {
 	for _, path := range paths {
-		if !withinAny(path, hidden) && !withinAny(path, left) {
-			left = append(left, path)
+		if !withinAny(path, hidden) && !withinAny(path, kept) {
+			kept = append(kept, path)
 		}
 	}
-	return left
+	return kept
 }
 
 // foundHidden returns the found paths that a pair with or without mounts hides. Some of them may
 // not exist.
-func (c *Commands) foundHidden(mounts bool) []string {
+func (c *Commands) foundHidden(useMounts bool) []string {
 	f := c.found.Load()
 	switch {
 	case f == nil:
 		return nil
-	case !mounts:
+	case !useMounts:
 		return f.required
 	}
-	return slices.Concat(f.required, f.ifCovered)
+	return slices.Concat(f.required, f.onlyWithMounts)
 }
 
 // existing returns the paths that name a file or folder.

@@ -27,25 +27,24 @@ func ParseGrants(texts []string) (Grants, error) {
 	grants := Grants{}
 	for _, text := range texts {
 		name, dir, hasDir := strings.Cut(text, "=")
-		g, err := kinds.ParseGrant(name)
+		grant, err := kinds.ParseGrant(name)
+		needsDir := grant.Access != kinds.Network
 		switch {
-		// The network takes no folder, and the other grants need one. This hint takes precedence
-		// over err.
-		case hasDir == (g.Access == kinds.Network), hasDir && dir == "":
+		case hasDir != needsDir, hasDir && dir == "": // this hint takes precedence over err
 			return nil, fmt.Errorf("invalid grant %.200q: use network, read:NAME=FOLDER or write:NAME=FOLDER", text)
 		case err != nil:
 			return nil, err
-		case hasDir && grants.Links()[g.Folder] != "":
-			return nil, fmt.Errorf("two grants have the name %s: keep one; a folder for writing can also be read", g.Folder)
+		case hasDir && grants.Links()[grant.Folder] != "":
+			return nil, fmt.Errorf("two grants have the name %s: keep one; a folder for writing can also be read", grant.Folder)
 		case hasDir:
 			if st, err := os.Stat(dir); err != nil {
-				return nil, fmt.Errorf("grant %s: %w", g, err)
+				return nil, fmt.Errorf("grant %s: %w", grant, err)
 			} else if !st.IsDir() {
-				return nil, fmt.Errorf("grant %s: %s is not a folder", g, dir)
+				return nil, fmt.Errorf("grant %s: %s is not a folder", grant, dir)
 			}
 			dir = realPath(dir)
 		}
-		grants[g] = dir
+		grants[grant] = dir
 	}
 	return grants, nil
 }
@@ -81,7 +80,7 @@ func (gs Grants) Select(needs []string) (Grants, error) {
 	return chosen, nil
 }
 
-// Links returns the paths of the granted folders by their names.
+// Links returns the paths of the granted folders by the names of their grants.
 func (gs Grants) Links() map[string]string {
 	if len(gs) == 0 {
 		return nil
@@ -108,11 +107,10 @@ func (gs Grants) folders(access kinds.Access) (paths []string) {
 
 // access returns the access of a command that has asked for some of these grants. A folder is
 // read-only if the worker offers it for reading or the command has asked to read it, unless it lies
-// in a folder that the command has asked to write. The parameter own has the command's private
-// folders.
-func (gs Grants) access(own []string, asked Grants) confine.Access {
+// in a folder that the command has asked to write.
+func (gs Grants) access(privateFolders []string, asked Grants) confine.Access {
 	read, write := asked.folders(kinds.Read), asked.folders(kinds.Write)
-	a := confine.Access{Own: own, Granted: slices.Concat(read, write), Writable: write}
+	a := confine.Access{Own: privateFolders, Granted: slices.Concat(read, write), Writable: write}
 	for _, dir := range slices.Concat(gs.folders(kinds.Read), read) {
 		dir = realPath(dir) // the operator may have put a link in its place
 		if !withinAny(dir, write) && !slices.Contains(a.ReadOnly, dir) {
@@ -151,7 +149,9 @@ func (gs Grants) CheckApart(private []string) error {
 	links := gs.Links()
 	for _, name := range slices.Sorted(maps.Keys(links)) {
 		for _, path := range private {
-			if dir, path := links[name], realPath(path); confine.Within(dir, path) || confine.Within(path, dir) {
+			dir := links[name]
+			path = realPath(path)
+			if confine.Within(dir, path) || confine.Within(path, dir) {
 				return fmt.Errorf("the granted folder %s (%s) overlaps %s, which farm keeps from tasks: grant a folder beside it", name, dir, path)
 			}
 		}

@@ -11,7 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// protection lists the real paths that the commands of a supervisor must not change.
+// protection lists the real paths that the commands of a supervisor must not change. It is the
+// worker's first message to a guard, and to its supervisor.
 type protection struct {
 	Hidden, ReadOnly []string // for Landlock
 	// The guard covers these with mounts.
@@ -23,8 +24,10 @@ type protection struct {
 	Patience time.Duration // how long to keep killing processes; 0: no limit
 }
 
+func (p protection) usesMounts() bool { return len(p.CoveredHidden) > 0 }
+
 // hasUserNamespace reports whether the commands know only their own user and group.
-func (p protection) hasUserNamespace() bool { return len(p.CoveredHidden) > 0 && os.Geteuid() != 0 }
+func (p protection) hasUserNamespace() bool { return p.usesMounts() && os.Geteuid() != 0 }
 
 func (p protection) contains(path string) bool {
 	return withinAny(path, p.Hidden) || withinAny(path, p.ReadOnly) || withinAny(path, p.CoveredHidden) || withinAny(path, p.CoveredReadOnly)
@@ -39,24 +42,24 @@ const (
 	orphanGrace = time.Second
 )
 
-// outlastSignals lets this process survive the signals that systemd and Slurm send to all processes
+// surviveSignals lets this process survive the signals that systemd and Slurm send to all processes
 // of a worker. It catches the signals and never reads the channel, because commands would inherit
 // the effect of signal.Ignore.
-func outlastSignals() {
+func surviveSignals() {
 	signal.Notify(make(chan os.Signal, 1), unix.SIGHUP, unix.SIGINT, unix.SIGTERM)
 }
 
-// guard starts a supervisor, and ends its command if it dies. It answers the worker's first
-// message, and then leaves the link to the supervisor. It keeps the link open, so that the worker
-// sees its end only when no process is left.
+// guard is the main function of a guard process. It starts a supervisor, and ends the command if
+// the supervisor dies. It answers the worker's first message, and then leaves the link to the
+// supervisor. It keeps the link open, so that the worker sees its end only when no process is left.
 func guard(fd int) {
-	outlastSignals()
+	surviveSignals()
 	l := openLink(fd)
 	var protected protection
 	if l.receive(&protected) != nil {
 		return
 	}
-	f, supervisor, err := startSupervisor(protected, l.file)
+	f, supervisorPID, err := startSupervisor(protected, l.file)
 	_ = l.send(faultOf(err))
 	if err != nil {
 		return
@@ -66,35 +69,47 @@ func guard(fd int) {
 	if _, err := unix.Dup(fd); err == nil {
 		l.close()
 	}
-	// Wait for the end of the supervisor, and continue it whenever it is stopped.
-	var status syscall.WaitStatus
-	for {
-		if _, err := syscall.Wait4(supervisor, &status, syscall.WUNTRACED, nil); errors.Is(err, unix.EINTR) {
-			continue
-		} else if err != nil || !status.Stopped() {
-			break
-		}
-		_ = unix.Kill(supervisor, unix.SIGCONT) // a command can stop the thread that has started it
+	awaitSupervisor(supervisorPID)
+	timeout := protected.Patience
+	if !protected.Plain {
+		timeout = 0 // no limit: an untrusted process must not outlast its guard
 	}
-	ignore := func(*syscall.Rusage) {}
-	if f.empty(ignore) {
+	endOrphans(f, timeout)
+	runtime.KeepAlive(l) // if Dup has failed, l keeps the socket open
+}
+
+// awaitSupervisor waits for the end of the supervisor, and continues it whenever it is stopped.
+func awaitSupervisor(pid int) {
+	for {
+		var status syscall.WaitStatus
+		_, err := syscall.Wait4(pid, &status, syscall.WUNTRACED, nil)
+		if errors.Is(err, unix.EINTR) {
+			continue
+		}
+		if err != nil || !status.Stopped() {
+			return
+		}
+		_ = unix.Kill(pid, unix.SIGCONT) // a command can stop the thread that has started it
+	}
+}
+
+// endOrphans ends the processes that a supervisor has left. The timeout is that of killUntil.
+func endOrphans(f family, timeout time.Duration) {
+	ignoreUsage := func(*syscall.Rusage) {}
+	if f.isEmpty(ignoreUsage) {
 		return
 	}
 	gone := make(chan struct{})
 	go func() {
 		defer close(gone)
-		f.awaitEmpty(ignore)
+		f.awaitEmpty(ignoreUsage)
 	}()
-	if !protected.Plain {
-		protected.Patience = 0 // an untrusted process must not outlast its guard
-	}
 	f.terminate()
 	select {
 	case <-gone:
 	case <-time.After(orphanGrace):
-		killUntil(f, gone, protected.Patience)
+		killUntil(f, gone, timeout)
 	}
-	runtime.KeepAlive(l) // if Dup has failed, l keeps the socket open
 }
 
 // startSupervisor confines the calling thread unless the commands are plain, and starts the

@@ -33,8 +33,9 @@ func (e *ClosedError) Error() string {
 	return fmt.Sprintf("on this system the sandbox cannot both protect %s and let commands create files in %s", e.Protected, e.Dir)
 }
 
-// checkOpen returns a *ClosedError if Landlock keeps commands from creating entries in a folder.
-func (p protection) checkOpen(dir string) error {
+// checkCanCreate returns a *ClosedError if Landlock keeps commands from creating entries in a
+// folder. That is so in every folder above a path that Landlock protects.
+func (p protection) checkCanCreate(dir string) error {
 	dir = realPath(dir)
 	for _, path := range slices.Concat(p.Hidden, p.ReadOnly) {
 		if confine.Within(path, dir) {

@@ -3,6 +3,7 @@ package sandbox
 import (
 	"bytes"
 	"encoding/gob"
+	"errors"
 	"io"
 	"os"
 	"sync"
@@ -17,15 +18,17 @@ type link struct {
 	file     *os.File
 	raw      syscall.RawConn
 	decoder  *gob.Decoder
-	received []int // descriptors that take has not returned
+	received []int // descriptors that takeDescriptor has not returned
 
 	sending sync.Mutex
 	encoder *gob.Encoder
 	encoded bytes.Buffer
 }
 
-// maxDescriptors is the greatest number of descriptors in one message.
-const maxDescriptors = 4
+const (
+	maxDescriptors = 4 // in one message
+	noDescriptor   = -1
+)
 
 // newLink returns a link, and its other end for a child.
 func newLink() (*link, *os.File, error) {
@@ -41,12 +44,16 @@ func openLink(fd int) *link {
 	_ = unix.SetNonblock(fd, true) // an invalid descriptor fails at its first use
 	l := &link{file: os.NewFile(uintptr(fd), "link")}
 	l.raw, _ = l.file.SyscallConn() // it fails only for nil
-	l.restart()
+	l.resetStreams()
 	return l
 }
 
-// restart prepares the link for another process at its other end.
-func (l *link) restart() { l.encoder, l.decoder = gob.NewEncoder(&l.encoded), gob.NewDecoder(l) }
+// resetStreams begins new gob streams, for a new process at the other end. A stream describes each
+// type only once.
+func (l *link) resetStreams() {
+	l.encoder = gob.NewEncoder(&l.encoded)
+	l.decoder = gob.NewDecoder(l)
+}
 
 func (l *link) close() { _ = l.file.Close() }
 
@@ -75,21 +82,21 @@ func (l *link) send(value any, descriptors ...int) error {
 
 // write sends bytes as they are.
 func (l *link) write(unsent []byte, descriptors ...int) error {
-	var rights []byte
+	var rights []byte // the control message SCM_RIGHTS, which passes descriptors
 	if len(descriptors) > 0 {
 		rights = unix.UnixRights(descriptors...)
 	}
-	var failed error
+	var sendErr error
 	err := l.raw.Write(func(fd uintptr) (done bool) {
-		for failed == nil && len(unsent) > 0 {
+		for sendErr == nil && len(unsent) > 0 {
 			switch n, err := unix.SendmsgN(int(fd), unsent, rights, nil, sendFlags); err {
 			case nil:
 				unsent, rights = unsent[n:], nil // the descriptors go with the first bytes only
 			case unix.EAGAIN:
-				return false
+				return false // Write calls this function again when the socket has space
 			case unix.EINTR: // try again
 			default:
-				failed = err
+				sendErr = err
 			}
 		}
 		return true
@@ -97,38 +104,45 @@ func (l *link) write(unsent []byte, descriptors ...int) error {
 	if err != nil {
 		return err
 	}
-	return failed
+	return sendErr
 }
 
 func (l *link) receive(value any) error { return l.decoder.Decode(value) }
 
-// take returns the next descriptor that has arrived, or -1.
-func (l *link) take() int {
+// takeDescriptor returns the next descriptor that has arrived, or noDescriptor. The kernel drops
+// descriptors if this process has too many open files.
+func (l *link) takeDescriptor() int {
 	if len(l.received) == 0 {
-		return -1
+		return noDescriptor
 	}
 	fd := l.received[0]
 	l.received = l.received[1:]
 	return fd
 }
 
-// Read implements io.Reader for the decoder.
-func (l *link) Read(b []byte) (n int, err error) {
-	rights, size := make([]byte, unix.CmsgSpace(4*maxDescriptors)), 0 // A descriptor takes 4 bytes.
-	if err := l.raw.Read(func(fd uintptr) (done bool) {
-		for err = unix.EINTR; err == unix.EINTR; {
-			n, size, _, _, err = unix.Recvmsg(int(fd), b, rights, receiveFlags)
+// Read implements io.Reader for the decoder. It keeps the descriptors that arrive with the bytes.
+func (l *link) Read(b []byte) (int, error) {
+	const descriptorBytes = 4
+	rights := make([]byte, unix.CmsgSpace(descriptorBytes*maxDescriptors))
+	var n, rightsBytes int
+	var receiveErr error
+	err := l.raw.Read(func(fd uintptr) (done bool) {
+		for {
+			n, rightsBytes, _, _, receiveErr = unix.Recvmsg(int(fd), b, rights, receiveFlags)
+			if !errors.Is(receiveErr, unix.EINTR) {
+				return !errors.Is(receiveErr, unix.EAGAIN)
+			}
 		}
-		return err != unix.EAGAIN
-	}); err != nil {
+	})
+	switch {
+	case err != nil:
 		return 0, err
-	}
-	if err != nil {
-		return 0, err
-	} else if n == 0 {
+	case receiveErr != nil:
+		return 0, receiveErr
+	case n == 0:
 		return 0, io.EOF
 	}
-	messages, _ := unix.ParseSocketControlMessage(rights[:size]) // take reports missing descriptors
+	messages, _ := unix.ParseSocketControlMessage(rights[:rightsBytes]) // takeDescriptor reports missing ones
 	for _, m := range messages {
 		fds, _ := unix.ParseUnixRights(&m)
 		for _, fd := range fds {
@@ -139,11 +153,13 @@ func (l *link) Read(b []byte) (n int, err error) {
 	return n, nil
 }
 
-// offer sends a small value, unless the socket's buffer is full because the other end has stopped
-// reading.
-func (l *link) offer(value any) {
+// sendUnlessFull sends a small value, unless the socket's buffer is full because the other end has
+// stopped reading.
+func (l *link) sendUnlessFull(value any) {
 	ready := 0
-	_ = l.raw.Control(func(fd uintptr) { ready, _ = unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLOUT}}, 0) })
+	_ = l.raw.Control(func(fd uintptr) {
+		ready, _ = unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLOUT}}, 0)
+	})
 	if ready > 0 {
 		_ = l.send(value) // the receiving goroutine notices the end of the link
 	}

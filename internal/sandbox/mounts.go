@@ -38,8 +38,9 @@ func (c *Commands) wantsMounts(cmd Command) bool {
 		return false
 	case !c.keepsGroups:
 		return true
-	// Start then returns a *ClosedError, and its caller has another way that keeps the groups.
-	case cmd.MustCreate && c.protection(false).checkOpen(cmd.Dir) != nil:
+	case cmd.MustCreate && c.protection(false).checkCanCreate(cmd.Dir) != nil:
+		// Without mounts, Start returns a *ClosedError. Its caller then runs the command in another
+		// way, which keeps the groups.
 		return false
 	}
 	return slices.ContainsFunc(namedPaths(slices.Concat(cmd.Argv, cmd.Env)), c.needsMountsToCreate)
@@ -70,7 +71,7 @@ func (c *Commands) needsMountsToCreate(path string) bool {
 		return false
 	}
 	folder := filepath.Dir(path)
-	for folder != "/" && inodeOf(folder) == 0 {
+	for folder != "/" && inodeOf(folder) == 0 { // it is missing
 		folder = filepath.Dir(folder)
 	}
 	folder = realPath(folder)

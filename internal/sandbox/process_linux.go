@@ -23,7 +23,11 @@ import (
 	"farm/internal/work/kinds"
 )
 
-// tryLauncher starts a launcher without a program.
+// This file starts and watches a program. StartProgram has three stages: startAndReap starts the
+// launcher, launch tells it to confine itself and to become the program, and watch enforces the
+// limit of memory from then on.
+
+// tryLauncher starts a launcher without a program, to learn whether the system permits that.
 func tryLauncher(plain bool) error {
 	p, err := StartProgram(Program{Path: self, Folders: []string{"/"}, Plain: plain})
 	if err == nil {
@@ -35,8 +39,8 @@ func tryLauncher(plain bool) error {
 // Process is a running program. Its methods are safe for concurrent use.
 type Process struct {
 	cmd       *exec.Cmd
-	folders   []string               // its own
-	writable  []string               // also the granted ones
+	folders   []string               // its private folders
+	writable  []string               // its private folders, and those granted for writing
 	granted   map[string]os.FileInfo // the folders of its grants at its start, by their paths
 	fileBytes int64
 	limits    Limits
@@ -68,27 +72,35 @@ func StartProgram(spec Program) (*Process, error) {
 			rules.Write = append(rules.Write, dir)
 		}
 	}
-	l, theirs, err := newLink()
+	l, childEnd, err := newLink()
 	if err != nil {
 		return nil, err
 	}
 	defer l.close()
-	p := &Process{cmd: roleCommand(launcher.Role, confine.ChildAttr(), append(slices.Clone(spec.Files), theirs)...),
-		folders: spec.Folders, writable: rules.Write, fileBytes: spec.FileBytes, limits: spec.Limits, plain: spec.Plain, done: make(chan struct{})}
-	p.granted = map[string]os.FileInfo{}
+	files := append(slices.Clone(spec.Files), childEnd)
+	p := &Process{
+		cmd:       roleCommand(launcher.Role, confine.ChildAttr(), files...),
+		folders:   spec.Folders,
+		writable:  rules.Write,
+		granted:   map[string]os.FileInfo{},
+		fileBytes: spec.FileBytes,
+		limits:    spec.Limits,
+		plain:     spec.Plain,
+		done:      make(chan struct{}),
+	}
 	for _, dir := range spec.Grants.Links() {
 		p.granted[dir], _ = os.Stat(dir + "/.") // the dot makes an automounter mount it; the launcher reports errors
 	}
-	if spec.Stdout != nil {
+	if spec.Stdout != nil { // a nil *os.File would not be a nil io.Writer
 		p.cmd.Stdout = spec.Stdout
 	}
 	if spec.Stderr != nil {
 		p.cmd.Stderr = spec.Stderr
 	}
 	started := make(chan error)
-	go p.live(started)
+	go p.startAndReap(started)
 	err = <-started
-	_ = theirs.Close()
+	_ = childEnd.Close()
 	if err != nil {
 		return nil, err
 	}
@@ -101,9 +113,10 @@ func StartProgram(spec Program) (*Process, error) {
 	return p, nil
 }
 
-// live starts the launcher, and reaps that process, which becomes the program. The kernel kills the
-// process when this thread ends.
-func (p *Process) live(started chan<- error) {
+// startAndReap starts the launcher, which becomes the program, and sends the outcome to the
+// channel. It then waits for the end of the process, and sets p.exit. It stays on its thread,
+// because the kernel kills the process when that thread ends.
+func (p *Process) startAndReap(started chan<- error) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	err := p.cmd.Start()
@@ -119,8 +132,8 @@ func (p *Process) live(started chan<- error) {
 	if err != nil {
 		p.Kill()
 	}
-	// The result is nil if err is nil.
-	started <- os.NewSyscallError("open the status of the program", err)
+	started <- os.NewSyscallError("open the status of the program", err) // nil if err is nil
+
 	awaitEnd(p.Pid())
 	if p.plain {
 		_ = unix.Kill(-p.Pid(), unix.SIGKILL) // its children; the group keeps its ID until the program is reaped
@@ -132,7 +145,7 @@ func (p *Process) live(started chan<- error) {
 		return
 	}
 	defer close(p.done)
-	p.end(Exit{Code: -1}) // before the reaping frees the ID; the real status follows
+	p.markEnded(Exit{Code: noExitCode}) // before the reaping frees the ID; the real status follows
 	_ = p.cmd.Wait()
 	if p.cmd.ProcessState == nil {
 		return
@@ -140,24 +153,26 @@ func (p *Process) live(started chan<- error) {
 	status, _ := p.cmd.ProcessState.Sys().(syscall.WaitStatus)
 	used, _ := p.cmd.ProcessState.SysUsage().(*syscall.Rusage)
 	p.exit = exitOf(status)
-	p.exit.Exceeded, p.exit.CPU = p.exceeded, processorTime(used)
+	p.exit.Exceeded = p.exceeded
+	p.exit.CPU = processorTime(used)
 	p.exit.Peak = cmp.Or(inherited.FinalPeak(used), p.peak)
 }
 
-// end stops the measurements of the process. The caller must hold the lock, and then close done.
-func (p *Process) end(exit Exit) {
+// markEnded stops the measurements. The caller must hold the lock, and then close done.
+func (p *Process) markEnded(exit Exit) {
 	p.caught |= Signals(p.reader.Status().Caught)
 	p.reader.Close()
-	p.ended, p.exit = true, exit
+	p.ended = true
+	p.exit = exit
 }
 
 // awaitKill lets a process count as ended if it survives SIGKILL. Such a process waits in the
 // kernel, and never runs its code again.
-func (p *Process) awaitKill(patience time.Duration) {
+func (p *Process) awaitKill(timeout time.Duration) {
 	select {
 	case <-p.done:
 		return
-	case <-time.After(patience):
+	case <-time.After(timeout):
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -167,7 +182,7 @@ func (p *Process) awaitKill(patience time.Duration) {
 	if p.plain {
 		_ = unix.Kill(-p.Pid(), unix.SIGKILL) // its children, which may have ended
 	}
-	p.end(Exit{Code: -1, Signal: unix.SIGKILL, Exceeded: p.exceeded, Usage: Usage{CPU: p.reader.CPU(), Peak: p.peak}})
+	p.markEnded(Exit{Code: noExitCode, Signal: unix.SIGKILL, Exceeded: p.exceeded, Usage: Usage{CPU: p.reader.CPU(), Peak: p.peak}})
 	close(p.done)
 }
 
@@ -207,16 +222,21 @@ func (p *Process) launch(l *link, spec Program, rules confine.ProgramRules) (err
 // startBroker starts the broker, which decides the system calls that the program's seccomp filter
 // passes on. They arrive at the listener, a descriptor that the launcher has sent.
 func (p *Process) startBroker(l *link) error {
-	listener := l.take()
-	if listener < 0 {
+	listener := l.takeDescriptor()
+	if listener == noDescriptor {
 		return errors.New("the worker has too many open files: raise ulimit -n")
 	}
-	// Only the launcher may execute a file. A program that did so in a second thread would outlive
-	// the worker.
-	// The link closes with the first exec, so l.connected permits no second one.
-	mayExecute := func(thread int) bool { return thread == p.Pid() && l.connected() && p.setFirstLimits() == nil }
-	go confine.Broker{MayStartThread: p.mayStartThread, MayExecute: mayExecute,
-		MayChange: func(path string) bool { return withinAny(path, p.writable) }}.Serve(listener)
+	broker := confine.Broker{
+		MayStartThread: p.mayStartThread,
+		MayChange:      func(path string) bool { return withinAny(path, p.writable) },
+		// Only the launcher may execute a file. A program that did so in a second thread would
+		// outlive the worker. The link closes with the first exec, so there is no second one.
+		MayExecute: func(thread int) bool {
+			isLauncher := thread == p.Pid() && l.connected()
+			return isLauncher && p.setFirstLimits() == nil
+		},
+	}
+	go broker.Serve(listener)
 	return nil
 }
 
@@ -245,8 +265,8 @@ func setLimits(pid int, limits []launcher.Limit) error {
 	return nil
 }
 
-// setFirstLimits applies the limits when the launcher needs no more memory. The filter keeps the
-// program from raising them.
+// setFirstLimits applies the limits at the launcher's exec, when the launcher needs no more memory.
+// The seccomp filter keeps the program from raising them.
 func (p *Process) setFirstLimits() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -268,6 +288,7 @@ func (p *Process) SetLimits(l Limits) error {
 	return setLimits(p.Pid(), []launcher.Limit{{Resource: unix.RLIMIT_DATA, Value: l.Mapped}})
 }
 
+// mayStartThread reports whether the program can have another thread, and kills it otherwise.
 func (p *Process) mayStartThread() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -309,8 +330,8 @@ func (p *Process) Pid() int { return p.cmd.Process.Pid }
 // HasGrants reports whether the paths of its grants still lead to the folders that the process can
 // reach.
 func (p *Process) HasGrants() bool {
-	for dir, then := range p.granted {
-		if now, err := os.Stat(dir); err != nil || !os.SameFile(then, now) {
+	for dir, atStart := range p.granted {
+		if now, err := os.Stat(dir); err != nil || !os.SameFile(atStart, now) {
 			return false
 		}
 	}
@@ -333,12 +354,14 @@ func (p *Process) Usage() Usage {
 	p.peak = max(p.peak, status.Peak)
 	p.caught |= Signals(status.Caught)
 	u := Usage{CPU: p.reader.CPU(), Memory: status.Held, Peak: p.peak}
-	if p.limits.Memory > 0 && u.Memory > p.limits.Memory {
+	switch {
+	case p.limits.Memory > 0 && u.Memory > p.limits.Memory:
 		p.exceeded = ErrMemory
 		p.Kill()
-	} else if p.plain { // no broker counts them
+	case p.plain: // no broker counts the threads
 		p.limitThreads(status.Threads)
-	} else if status.Mapped == 0 { // its first thread has ended, so the others would be invisible
+	case status.Mapped == 0:
+		// The first thread has ended, and /proc no longer shows the memory that the others use.
 		p.Kill()
 	}
 	return u

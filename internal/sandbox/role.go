@@ -36,10 +36,12 @@ func init() {
 
 // roleCommand returns the command for a role. The last of the files is its link.
 func roleCommand(name string, attr *syscall.SysProcAttr, files ...*os.File) *exec.Cmd {
-	// The files get the descriptors from 3 upwards. Without asynchronous preemption, the Go runtime
-	// sends no signals between threads, which a confined thread may not do.
-	return &exec.Cmd{Path: self, Args: []string{name}, Dir: "/", ExtraFiles: files, SysProcAttr: attr,
-		Env: []string{role.LinkVariable + "=" + strconv.Itoa(2+len(files)), "GOMAXPROCS=1", "GODEBUG=asyncpreemptoff=1"}}
+	const firstExtraFile = 3 // the descriptor of files[0]
+	linkFD := firstExtraFile + len(files) - 1
+	// A confined thread may not signal other threads. Without asynchronous preemption, the Go
+	// runtime does not try.
+	env := []string{role.LinkVariable + "=" + strconv.Itoa(linkFD), "GOMAXPROCS=1", "GODEBUG=asyncpreemptoff=1"}
+	return &exec.Cmd{Path: self, Args: []string{name}, Env: env, Dir: "/", ExtraFiles: files, SysProcAttr: attr}
 }
 
 // fault is an error in a form that can cross a link. The zero value means success.
@@ -50,21 +52,24 @@ type fault struct {
 }
 
 func faultOf(err error) fault {
+	if err == nil {
+		return fault{}
+	}
 	if start, ok := errors.AsType[*StartError](err); ok {
 		return fault{Start: start.Err}
-	} else if err != nil {
-		cause, _ := errors.AsType[syscall.Errno](err)
-		return fault{Text: err.Error(), Cause: cause}
 	}
-	return fault{}
+	cause, _ := errors.AsType[syscall.Errno](err)
+	return fault{Text: err.Error(), Cause: cause}
 }
 
+// err reverses faultOf. The name of the executable completes a *StartError.
 func (f fault) err(executable string) error {
-	if f.Start != 0 {
-		return &StartError{executable, f.Start}
-	} else if f.Cause != 0 {
-		return systemError{f.Text, f.Cause}
-	} else if f.Text != "" {
+	switch {
+	case f.Start != 0:
+		return &StartError{Name: executable, Err: f.Start}
+	case f.Cause != 0:
+		return systemError{text: f.Text, cause: f.Cause}
+	case f.Text != "":
 		return errors.New(f.Text)
 	}
 	return nil
@@ -80,13 +85,13 @@ func (e systemError) Error() string { return e.text }
 
 func (e systemError) Unwrap() error { return e.cause }
 
-// awaitReady sends its first message to a process in a role, and returns the error with which it
-// answers.
-func (l *link) awaitReady(name string, first any) error {
+// awaitReady sends the first message to a process in a role, and returns the error with which that
+// process answers.
+func (l *link) awaitReady(name string, greeting any) error {
 	_ = l.file.SetDeadline(time.Now().Add(startTimeout))
 	defer func() { _ = l.file.SetDeadline(time.Time{}) }()
 	var answer fault
-	err := l.send(first)
+	err := l.send(greeting)
 	if err == nil {
 		err = l.receive(&answer)
 	}
@@ -98,7 +103,7 @@ func (l *link) awaitReady(name string, first any) error {
 
 func exitOf(status syscall.WaitStatus) Exit {
 	if status.Signaled() {
-		return Exit{Code: -1, Signal: status.Signal()}
+		return Exit{Code: noExitCode, Signal: status.Signal()}
 	}
 	return Exit{Code: status.ExitStatus()}
 }

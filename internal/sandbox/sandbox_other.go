@@ -10,6 +10,9 @@ import (
 	"farm/internal/sandbox/procfs"
 )
 
+// This file has the stubs of confined_linux.go and process_linux.go. Only plain commands run on
+// this system.
+
 var (
 	errSystem   = errors.New("the sandbox needs Linux on amd64 or arm64")
 	errPrograms = errors.New("programs are built for Linux on amd64 or arm64")

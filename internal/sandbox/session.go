@@ -12,42 +12,44 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// session is the family, the set of a command's processes, on systems without Linux's subreapers.
-// It has the processes in the session of the guard, and their descendants. So it loses a process
-// that has started a session of its own, once that process's parent has ended.
+// session implements family on systems without Linux's subreapers. It has the processes in the
+// session of the guard, and their descendants. So it loses a process that has started a session of
+// its own, once that process's parent has ended.
 //
 // It needs only the calls of POSIX and the program ps.
-type session struct{ id int }
+type session struct{ id int } // the ID of the session is also that of the guard
 
 func newSession() (family, error) {
 	id, err := unix.Getsid(0)
 	if err != nil {
 		return nil, os.NewSyscallError("getsid", err)
 	}
-	_, err = listProcesses()
+	_, err = listProcesses() // checks that ps works
 	return session{id}, err
 }
 
 // processes returns the processes of the family that have not ended.
-func (f session) processes() (found []listed, err error) {
+func (f session) processes() (members []listed, err error) {
 	all, err := listProcesses()
-	others := map[int][]listed{} // by their parents
+	outsiders := map[int][]listed{} // by their parents
 	for _, p := range all {
-		id, _ := unix.Getsid(p.pid) // it fails for a process that has ended
-		switch {
-		case p.pid == f.id, p.pid == os.Getpid(), p.ended: // the guard, this process, a zombie
-		case id == f.id:
-			found = append(found, p)
-		default:
-			others[p.parent] = append(others[p.parent], p)
+		sessionID, _ := unix.Getsid(p.pid) // it fails for a process that has ended
+		isGuardOrSelf := p.pid == f.id || p.pid == os.Getpid()
+		if isGuardOrSelf || p.ended {
+			continue
+		}
+		if sessionID == f.id {
+			members = append(members, p)
+		} else {
+			outsiders[p.parent] = append(outsiders[p.parent], p)
 		}
 	}
 	// Add the descendants that have left the session.
-	for i := 0; i < len(found); i++ {
-		found = append(found, others[found[i].pid]...)
-		delete(others, found[i].pid)
+	for i := 0; i < len(members); i++ {
+		members = append(members, outsiders[members[i].pid]...)
+		delete(outsiders, members[i].pid)
 	}
-	return found, err
+	return members, err
 }
 
 // terminate implements family.
@@ -63,8 +65,8 @@ func (f session) terminate() {
 // systems.
 func (session) warn(syscall.Signal, Audience) bool { return false }
 
-// killAll implements family. It also kills the process groups, in which no fork can overtake the
-// signal.
+// killAll implements family. It also kills the process groups, because a signal to a group reaches
+// the children that its members are forking at that moment.
 func (f session) killAll(int) {
 	processes, _ := f.processes() // the next round tries again
 	for _, p := range processes {
@@ -76,20 +78,20 @@ func (f session) killAll(int) {
 }
 
 // await implements family.
-func (session) await(child int, count counter) syscall.WaitStatus {
+func (session) await(child int, count usageRecorder) syscall.WaitStatus {
 	_, status, _ := reap(child, 0, count) // nothing else reaps that child
 	return status
 }
 
-// empty implements family.
-func (f session) empty(counter) bool {
+// isEmpty implements family.
+func (f session) isEmpty(usageRecorder) bool {
 	processes, err := f.processes()
 	return len(processes) == 0 && err == nil
 }
 
 // awaitEmpty implements family.
-func (f session) awaitEmpty(count counter) {
-	for !f.empty(count) {
+func (f session) awaitEmpty(count usageRecorder) {
+	for !f.isEmpty(count) {
 		time.Sleep(watchInterval)
 	}
 }
@@ -131,12 +133,14 @@ func listProcesses() (all []listed, err error) {
 	return all, nil
 }
 
-// parseListed reads a line of listProcesses.
+// parseListed reads a line of ps. ok is false for an invalid line, and for the IDs 0 and 1, which
+// belong to the system.
 func parseListed(line string) (p listed, ok bool) {
 	var cpu, state string
 	_, err := fmt.Sscan(line, &p.pid, &p.parent, &p.group, &p.resident, &cpu, &state)
 	p.resident <<= 10 // ps shows KiB
-	p.cpu, p.ended = parseTime(cpu), strings.HasPrefix(state, "Z")
+	p.cpu = parseTime(cpu)
+	p.ended = strings.HasPrefix(state, "Z") // a zombie
 	return p, err == nil && p.pid > 1
 }
 

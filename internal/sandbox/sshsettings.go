@@ -24,19 +24,19 @@ const (
 	maxSettingsBytes = 64 << 10
 )
 
-// settingsFile is one version of a file.
+// settingsFile identifies one version of a file with settings of ssh.
 type settingsFile struct {
 	path           string // without links
 	size, modified int64
 }
 
-// settingsSearch follows the directives Include from some files.
+// settingsSearch collects the files that need a copy, by following ssh's Include directives.
 type settingsSearch struct {
 	owner   uint32 // root, except in tests
 	home    string
 	isShown func(path string) bool // false for a path that is hidden from commands
-	seen    []string
-	found   []settingsFile // the files of owner that ssh would check and accept
+	seen    []string               // real paths of the files examined so far
+	found   []settingsFile         // the files of owner that ssh would check and accept
 }
 
 // rootsSSHSettings returns the configuration files that belong to root and whose owner ssh checks.
@@ -45,10 +45,11 @@ type settingsSearch struct {
 func (c *Commands) rootsSSHSettings(cmd Command) []settingsFile {
 	s := settingsSearch{home: os.Getenv("HOME"), isShown: func(path string) bool { return c.Hides(path) == "" }}
 	userFolder := filepath.Join(s.home, ".ssh")
-	s.follow(filepath.Join(systemSSHFolder, "ssh_config"), systemSSHFolder, false)
-	s.follow(filepath.Join(userFolder, "config"), userFolder, true)
+	const ownerChecked = true // by ssh: for the user's default file, and for each included file
+	s.follow(filepath.Join(systemSSHFolder, "ssh_config"), systemSSHFolder, !ownerChecked)
+	s.follow(filepath.Join(userFolder, "config"), userFolder, ownerChecked)
 	for _, path := range valuesOfOption(slices.Concat(cmd.Argv, cmd.Env), "-F") {
-		s.follow(s.absolute(path, cmp.Or(cmd.Dir, cmd.Folders[0])), userFolder, false)
+		s.follow(s.absolute(path, cmp.Or(cmd.Dir, cmd.Folders[0])), userFolder, !ownerChecked)
 	}
 	return s.found
 }
@@ -60,18 +61,20 @@ func valuesOfOption(texts []string, option string) (values []string) {
 	}
 	words := wordsOf(strings.Join(texts, " "))
 	for i, word := range words {
-		switch value, ok := strings.CutPrefix(word, option); {
-		case !ok: // another word
-		case value != "": // "-Ffile"
+		value, ok := strings.CutPrefix(word, option)
+		if !ok {
+			continue
+		}
+		if value != "" { // "-Ffile"
 			values = append(values, value)
-		case i+1 < len(words): // "-F file"
+		} else if i+1 < len(words) { // "-F file"
 			values = append(values, words[i+1])
 		}
 	}
 	return values[:min(len(values), maxSettingsFiles)]
 }
 
-// absolute returns a path that can begin with ~, or at a folder.
+// absolute expands a leading ~ in a path, and resolves a relative path in the folder.
 func (s *settingsSearch) absolute(path, folder string) string {
 	if rest, ok := strings.CutPrefix(path, "~/"); ok {
 		return filepath.Join(s.home, rest)
@@ -94,9 +97,9 @@ func (s *settingsSearch) follow(path, folder string, isChecked bool) {
 		return
 	}
 	s.seen = append(s.seen, path)
-	const othersWrite = 0o022
+	const othersWrite = 0o022 // ssh refuses a file with these permissions
 	if isChecked && info.Sys().(*syscall.Stat_t).Uid == s.owner && info.Mode()&othersWrite == 0 {
-		s.found = append(s.found, settingsFile{path, info.Size(), info.ModTime().UnixNano()})
+		s.found = append(s.found, settingsFile{path: path, size: info.Size(), modified: info.ModTime().UnixNano()})
 	}
 	for _, pattern := range includedBy(path, info.Size()) {
 		pattern = s.absolute(pattern, folder)
@@ -105,7 +108,7 @@ func (s *settingsSearch) follow(path, folder string, isChecked bool) {
 		}
 		included, _ := filepath.Glob(pattern) // ssh finds nothing for a wrong pattern either
 		for _, path := range included {
-			s.follow(path, folder, true)
+			s.follow(path, folder, true) // ssh checks the owner of each included file
 		}
 	}
 }
@@ -116,22 +119,22 @@ var (
 )
 
 // includedBy returns the patterns of the directives Include in the first bytes of a file.
-func includedBy(path string, bytes int64) (patterns []string) {
+func includedBy(path string, size int64) (patterns []string) {
 	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK|syscall.O_NOCTTY, 0)
 	if err != nil {
 		return nil
 	}
 	defer f.Close()
-	content := make([]byte, bytes)
+	content := make([]byte, size)
 	n, _ := io.ReadFull(f, content) // ssh reports a file that it cannot read
 	directives := 0
-	for text := range strings.Lines(string(content[:n])) { // several times faster than one search in the whole content
-		line := includeLine().FindStringSubmatch(text)
-		if line == nil || directives == maxSettingsFiles {
+	for line := range strings.Lines(string(content[:n])) { // several times faster than one search in the whole content
+		match := includeLine().FindStringSubmatch(line)
+		if match == nil || directives == maxSettingsFiles {
 			continue
 		}
 		directives++
-		for _, word := range includeWord().FindAllString(line[1], maxSettingsFiles) {
+		for _, word := range includeWord().FindAllString(match[1], maxSettingsFiles) {
 			patterns = append(patterns, strings.Trim(word, `"`))
 		}
 	}

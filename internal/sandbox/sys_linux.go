@@ -13,6 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file has the calls that differ between systems. sys_other.go has them for POSIX.
+
 // self is the file that this process executes, even if a new version has replaced it.
 const self = "/proc/self/exe"
 
@@ -28,12 +30,11 @@ func socketPair() ([2]int, error) {
 	return unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 }
 
-// childAttr returns the attributes of a child that gets a signal when the thread ends that has
-// started it.
+// childAttr returns the attributes of a child that gets the signal when its parent thread ends.
 func childAttr(s syscall.Signal) *syscall.SysProcAttr { return &syscall.SysProcAttr{Pdeathsig: s} }
 
-// notifyOrphaned makes the channel of a supervisor receive guardEnded.
-func notifyOrphaned(c chan<- os.Signal) { signal.Notify(c, guardEnded) }
+// notifyGuardDeath makes the channel of a supervisor receive guardEnded.
+func notifyGuardDeath(c chan<- os.Signal) { signal.Notify(c, guardEnded) }
 
 // newFamily returns the family of this process. Only plain commands can do without a subreaper.
 func newFamily(plain bool) (family, error) {
@@ -52,9 +53,11 @@ func dieOfEndingSignals() error {
 	_ = unix.Setrlimit(unix.RLIMIT_CORE, &unix.Rlimit{Cur: 1, Max: 1})
 	var err error
 	for s := range EndingSignals.All() {
+		// Package signal cannot remove the handlers of the runtime, so this calls the kernel.
 		const maskBytes = 8
-		var byDefault [4]uint64 // struct sigaction; package signal cannot remove the handlers of the runtime
-		if _, _, errno := unix.RawSyscall6(unix.SYS_RT_SIGACTION, uintptr(s), uintptr(unsafe.Pointer(&byDefault)), 0, maskBytes, 0, 0); errno != 0 && s != unix.SIGKILL {
+		var defaultAction [4]uint64 // a struct sigaction of zeros means SIG_DFL
+		_, _, errno := unix.RawSyscall6(unix.SYS_RT_SIGACTION, uintptr(s), uintptr(unsafe.Pointer(&defaultAction)), 0, maskBytes, 0, 0)
+		if errno != 0 && s != unix.SIGKILL { // the action of SIGKILL cannot be set
 			err = os.NewSyscallError("rt_sigaction", errno)
 		}
 	}
@@ -74,8 +77,8 @@ func awaitEnd(pid int) {
 	}
 }
 
-// executable reports whether the file system of a folder lets its files run.
-func executable(dir string) bool {
+// permitsExec reports whether the file system of a folder lets its files run.
+func permitsExec(dir string) bool {
 	var st unix.Statfs_t
 	return unix.Statfs(dir, &st) == nil && st.Flags&unix.ST_NOEXEC == 0
 }

@@ -18,8 +18,8 @@ import (
 // self is the file of this binary.
 var self, _ = os.Executable() // after an error, no process starts
 
-// Flags for the socket of a link. Go ignores SIGPIPE, and the receiver keeps descriptors from its
-// children.
+// Flags for the socket of a link. Sending needs none, because Go ignores SIGPIPE on sockets.
+// Receiving needs none, because link.Read marks the descriptors as close-on-exec.
 const (
 	hangUpEvent  = unix.POLLHUP
 	sendFlags    = 0
@@ -41,10 +41,10 @@ func socketPair() ([2]int, error) {
 // childAttr returns no attributes, because this system has no signal for the death of a parent.
 func childAttr(syscall.Signal) *syscall.SysProcAttr { return &syscall.SysProcAttr{} }
 
-// notifyOrphaned sends guardEnded to the channel of a supervisor when its guard has died.
-func notifyOrphaned(c chan<- os.Signal) {
+// notifyGuardDeath sends guardEnded to the channel of a supervisor when its guard has died.
+func notifyGuardDeath(c chan<- os.Signal) {
 	const interval = 250 * time.Millisecond
-	guard, _ := unix.Getsid(0) // it cannot fail for this process
+	guard, _ := unix.Getsid(0) // the guard leads the session; the call cannot fail for this process
 	go func() {
 		for os.Getppid() == guard {
 			time.Sleep(interval)
@@ -74,4 +74,4 @@ func reapAfter(cmd *exec.Cmd, ended func()) {
 	ended()
 }
 
-func executable(string) bool { return true }
+func permitsExec(string) bool { return true }

@@ -26,28 +26,28 @@ type Witness struct {
 	continued atomic.Pointer[time.Time] // the last SIGCONT to this process
 }
 
-// signalledCode plus the number of a signal is the exit code of a witness on a system where it must
-// catch the signal.
+// signalledCode is for systems other than Linux, where a witness must catch the signal. The witness
+// then exits with this code plus the number of the signal.
 const signalledCode = 128
 
 // StartWitness starts a witness. It ends with this process at the latest.
 func StartWitness() (*Witness, error) {
-	l, theirs, err := newLink()
+	l, childEnd, err := newLink()
 	if err != nil {
 		return nil, err
 	}
-	w := &Witness{cmd: roleCommand(witnessRole, &syscall.SysProcAttr{Setsid: true}, theirs), done: make(chan struct{}), reaped: make(chan struct{})}
+	w := &Witness{cmd: roleCommand(witnessRole, &syscall.SysProcAttr{Setsid: true}, childEnd), done: make(chan struct{}), reaped: make(chan struct{})}
 	err = w.cmd.Start()
-	_ = theirs.Close()
+	_ = childEnd.Close()
 	if err != nil {
 		l.close()
 		return nil, err
 	}
-	w.proc, _ = procfs.Open(w.Pid()) // only the memory is missing after an error
+	w.proc, _ = procfs.Open(w.Pid()) // Status works after an error too
 	_ = w.proc.KeepStatus()          // otherwise each reading opens the file
 	continues := make(chan os.Signal, 1)
 	signal.Notify(continues, unix.SIGCONT)
-	go w.record(continues)
+	go w.recordContinues(continues)
 	go w.reap(l)
 	if err := l.awaitReady(witnessRole, true); err != nil { // the value is only a greeting
 		w.Close()
@@ -56,19 +56,21 @@ func StartWitness() (*Witness, error) {
 	return w, nil
 }
 
-// witness waits for one of the EndingSignals, or for the end of the worker.
+// witness is the main function of a witness process. It waits for one of the EndingSignals, or for
+// the end of the worker.
 func witness(fd int) {
 	l := openLink(fd)
 	if l.receive(new(bool)) != nil {
 		return
 	}
-	if l.send(faultOf(dieOfEndingSignals())) == nil {
+	err := dieOfEndingSignals()
+	if l.send(faultOf(err)) == nil {
 		_ = l.receive(new(bool)) // nothing more is sent, so this waits for the link's end
 	}
 }
 
-// record stores the time of each SIGCONT to this process while the witness lives.
-func (w *Witness) record(continues chan os.Signal) {
+// recordContinues stores the time of each SIGCONT to this process while the witness lives.
+func (w *Witness) recordContinues(continues chan os.Signal) {
 	defer signal.Stop(continues)
 	for {
 		select {
@@ -80,7 +82,8 @@ func (w *Witness) record(continues chan os.Signal) {
 	}
 }
 
-// reap waits for the end of the witness. It closes done while /proc still shows the signal.
+// reap waits for the end of the witness. On Linux it closes done while /proc still shows the
+// signal, so that Signalled always sees one of the two.
 func (w *Witness) reap(l *link) {
 	defer close(w.reaped)
 	defer l.close()

@@ -16,9 +16,12 @@ import (
 	"farm/internal/work/kinds"
 )
 
-// CheckedVariable lists the kinds, as in "programs,commands", that the parent of this process has
-// just checked. Check starts no processes for them. If the list is wrong, their tasks fail to
-// start; none runs unconfined.
+// This file checks which kinds of work this system can run, and prepares the folder for the files
+// of tasks.
+
+// CheckedVariable is the environment variable that lists the kinds, as in "programs,commands", that
+// the parent of this process has just checked. Check starts no processes for them. If the list is
+// wrong, their tasks fail to start; none runs unconfined.
 const CheckedVariable = "FARM_SANDBOX_CHECKED"
 
 // Check returns an error that names what this system lacks for a kind of work, or nil.
@@ -52,17 +55,18 @@ func Missing(names []kinds.Name) error {
 	shortages := []error{os.ErrDeadlineExceeded, unix.EAGAIN, unix.ENOMEM, unix.EMFILE, unix.ENFILE}
 	for _, kind := range names {
 		err := Check(kind)
-		passing := slices.ContainsFunc(shortages, func(shortage error) bool { return errors.Is(err, shortage) })
+		isShortage := slices.ContainsFunc(shortages, func(shortage error) bool { return errors.Is(err, shortage) })
 		// If the work cannot run without the sandbox either, the sandbox is not the cause.
-		if err != nil && !passing && CheckPlain(kind) == nil {
+		if err != nil && !isShortage && CheckPlain(kind) == nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// DefaultWorkDir is on a disk. It is also outside /tmp and the home folder: Landlock keeps commands
-// from creating entries in the folders above the work folder, and those two must stay usable.
+// DefaultWorkDir is the default place of the work folders. Unlike /tmp on many systems, it is on a
+// disk. It is also outside /tmp and the home folder, which must stay usable: Landlock keeps
+// commands from creating entries in the folders above a work folder.
 const DefaultWorkDir = "/var/tmp"
 
 // WorkRoot returns the real path of the folder in which all workers of this user keep the files of
@@ -70,15 +74,17 @@ const DefaultWorkDir = "/var/tmp"
 func WorkRoot(dir string) string {
 	if dir == "" {
 		dir = DefaultWorkDir
-		if !usable(dir) && usable(os.TempDir()) {
+		if !isUsableWorkDir(dir) && isUsableWorkDir(os.TempDir()) {
 			dir = os.TempDir()
 		}
 	}
 	return filepath.Join(realPath(dir), fmt.Sprint("farm-", os.Geteuid()))
 }
 
-// usable reports whether this user can create and run files in a folder.
-func usable(dir string) bool { return unix.Access(dir, unix.W_OK|unix.X_OK) == nil && executable(dir) }
+// isUsableWorkDir reports whether this user can create and run files in a folder.
+func isUsableWorkDir(dir string) bool {
+	return unix.Access(dir, unix.W_OK|unix.X_OK) == nil && permitsExec(dir)
+}
 
 // WorkRootError reports a folder that cannot hold the files of tasks.
 type WorkRootError struct{ Err error }
@@ -102,7 +108,7 @@ func MakeWorkRoot(root string) error {
 	if syscall.Lstat(root, &st) != nil || st.Mode&syscall.S_IFMT != syscall.S_IFDIR || int(st.Uid) != os.Geteuid() {
 		return fmt.Errorf("%s is not a folder of this user: remove it, or choose another --work-dir", root)
 	}
-	if !executable(root) {
+	if !permitsExec(root) {
 		return &WorkRootError{fmt.Errorf("%s is on a file system with the option noexec", root)}
 	}
 	return os.Chmod(root, 0o700)

@@ -11,8 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Broker decides the system calls that a filter cannot judge by their arguments. It runs outside
-// the sandbox. A function that is nil refuses.
+// Broker decides the system calls that a seccomp filter cannot judge by their arguments. The kernel
+// blocks the calling thread, and passes the call to the broker, which runs outside the sandbox. The
+// fields are the broker's policy. A May function that is nil refuses.
 type Broker struct {
 	// MayChange reports whether the mode, the owner, the times and the attributes of the file at
 	// this real path can change.
@@ -51,7 +52,8 @@ type response struct {
 	flags uint32
 }
 
-// Serve answers the calls of a listener until all its processes have ended, and closes it.
+// Serve answers the calls that arrive on a listener, the descriptor of a filter's notifications. It
+// closes the listener when all processes with that filter have ended.
 func (b Broker) Serve(listener int) {
 	_ = unix.SetNonblock(listener, true) // so that waiting needs no thread
 	file := os.NewFile(uintptr(listener), "seccomp")
@@ -60,24 +62,35 @@ func (b Broker) Serve(listener int) {
 	_ = raw.Read(func(uintptr) (ended bool) {
 		for {
 			state := []unix.PollFd{{Fd: int32(listener), Events: unix.POLLIN}}
-			if n, err := unix.Poll(state, 0); err != nil || n == 0 {
-				if errors.Is(err, unix.EINTR) {
-					continue
-				}
-				return err != nil // false waits until the listener is readable again
-			}
-			if state[0].Revents&(unix.POLLHUP|unix.POLLNVAL) != 0 {
+			n, err := unix.Poll(state, 0)
+			switch {
+			case errors.Is(err, unix.EINTR):
+				continue
+			case err != nil:
 				return true
-			}
-			// Both calls fail if a signal has interrupted the thread.
-			if r := new(request); state[0].Revents&unix.POLLIN != 0 && control(listener, unix.SECCOMP_IOCTL_NOTIF_RECV, unsafe.Pointer(r)) == nil {
-				_ = control(listener, unix.SECCOMP_IOCTL_NOTIF_SEND, unsafe.Pointer(new(b.answer(listener, r))))
+			case n == 0:
+				return false // Read calls this function again when the listener is readable
+			case state[0].Revents&(unix.POLLHUP|unix.POLLNVAL) != 0:
+				return true
+			case state[0].Revents&unix.POLLIN != 0:
+				b.serveOne(listener)
 			}
 		}
 	})
 }
 
-func control(listener int, operation uintptr, argument unsafe.Pointer) error {
+// serveOne receives a request, and sends the response. Both fail harmlessly if a signal has
+// interrupted the calling thread.
+func (b Broker) serveOne(listener int) {
+	r := new(request)
+	if ioctl(listener, unix.SECCOMP_IOCTL_NOTIF_RECV, unsafe.Pointer(r)) != nil {
+		return
+	}
+	answer := b.answer(listener, r)
+	_ = ioctl(listener, unix.SECCOMP_IOCTL_NOTIF_SEND, unsafe.Pointer(&answer))
+}
+
+func ioctl(listener int, operation uintptr, argument unsafe.Pointer) error {
 	for {
 		switch _, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(listener), operation, uintptr(argument)); errno {
 		case 0:
@@ -89,47 +102,61 @@ func control(listener int, operation uintptr, argument unsafe.Pointer) error {
 	}
 }
 
-func (b Broker) recordDeviation(e Deviations) {
+func (b Broker) recordDeviation(d Deviations) {
 	if b.OnDeviation != nil {
-		b.OnDeviation(e)
+		b.OnDeviation(d)
 	}
 }
 
 // answer decides one system call. The broker carries out a change of a file itself. For other calls
 // it only tells the kernel whether to continue.
 func (b Broker) answer(listener int, r *request) response {
-	var permitted bool
-	if c, ok := changeOf(r.call); ok {
-		err := b.carryOut(listener, r, c)
-		if errors.Is(err, errUnread) {
+	if change, ok := fileChangeOf(r.call); ok {
+		err := b.carryOut(listener, r, change)
+		if errors.Is(err, errUnreadableCall) {
 			b.recordDeviation(UnreadCall)
 		}
 		errno, ok := errors.AsType[unix.Errno](err)
 		if err != nil && !ok {
 			errno = unix.EPERM
 		}
-		return response{id: r.id, errno: -int32(errno)}
+		return r.result(errno)
 	}
+	var permitted bool
 	switch r.call {
 	case unix.SYS_EXECVE:
 		permitted = b.MayExecute != nil && b.MayExecute(int(r.thread))
 	case unix.SYS_CLONE:
 		permitted = b.MayStartThread != nil && b.MayStartThread()
-	default:
-		// The call signals or adjusts another process. index is the argument with its ID.
-		index, isSignal := signalCalls[r.call]
-		if i := slices.IndexFunc(adjustments, func(a adjustment) bool { return a.call == r.call }); !isSignal && i >= 0 {
-			index = int(adjustments[i].pid)
+	default: // the call signals or adjusts another process
+		const allProcesses = -1
+		pid := r.targetPID()
+		if pid == allProcesses {
+			return r.result(unix.EPERM)
 		}
-		pid := int(int32(r.args[index]))
-		permitted = b.MayReach != nil && pid != -1 && b.MayReach(pid) // -1 stands for all processes.
+		permitted = b.MayReach != nil && b.MayReach(pid)
 		// Scripts poll with "kill -0" until a process is gone, so a missing one must give ESRCH.
-		if !permitted && pid != -1 && errors.Is(unix.Kill(pid, 0), unix.ESRCH) {
-			return response{id: r.id, errno: -int32(unix.ESRCH)}
+		if !permitted && errors.Is(unix.Kill(pid, 0), unix.ESRCH) {
+			return r.result(unix.ESRCH)
 		}
 	}
 	if !permitted {
-		return response{id: r.id, errno: -int32(unix.EPERM)}
+		return r.result(unix.EPERM)
 	}
-	return response{id: r.id, flags: unix.SECCOMP_USER_NOTIF_FLAG_CONTINUE} // safe, as the decision depends on no memory of the caller
+	// Continuing is safe, because the decision depends on no memory that the caller could change.
+	return response{id: r.id, flags: unix.SECCOMP_USER_NOTIF_FLAG_CONTINUE}
+}
+
+// result returns the response that ends the call with an error number, or successfully with 0.
+func (r *request) result(errno unix.Errno) response { return response{id: r.id, errno: -int32(errno)} }
+
+// targetPID returns the process that one of the signalCalls or adjustments names.
+func (r *request) targetPID() int {
+	index, isSignal := signalCalls[r.call]
+	if !isSignal {
+		if i := slices.IndexFunc(adjustments, func(a adjustment) bool { return a.call == r.call }); i >= 0 {
+			index = int(adjustments[i].pidArg)
+		}
+	}
+	return int(int32(r.args[index]))
 }

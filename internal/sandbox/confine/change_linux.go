@@ -28,15 +28,15 @@ type naming int
 const (
 	byDescriptor naming = iota
 	byPath
-	byLink   // a path whose last link is not followed
-	byFolder // a descriptor, and a path that begins there
+	byLink          // a path whose last link is not followed
+	byFolderAndPath // a descriptor, and a path that begins there
 )
 
-// change describes a system call that changes a file.
-type change struct {
-	call   uint32
-	naming naming
-	flags  int // index of the argument with AT_ flags
+// fileChange describes a system call that changes a file.
+type fileChange struct {
+	call     uint32
+	naming   naming
+	flagsArg int // index of the argument with AT_ flags, or noFlags
 	// apply changes the file. args begin after those that name it.
 	apply func(t target, args []uint64) error
 }
@@ -45,36 +45,38 @@ type change struct {
 type target struct {
 	*request
 	broker   Broker
-	path     string // leads to the open file
+	path     string // in /proc/self/fd, so it leads to the open file whatever the caller renames
 	realPath string
 	stat     unix.Stat_t
 }
 
-// errUnread reports that the system keeps the broker from the memory or the descriptors of the
-// caller.
-var errUnread = errors.New("the call cannot be read")
+// errUnreadableCall reports that the system keeps the broker from the memory or the descriptors of
+// the caller.
+var errUnreadableCall = errors.New("the call cannot be read")
 
 const noFlags = -1
 
-var changes = append([]change{
+// metadataChanges are the system calls that change the mode, the owner or the times of a file.
+var metadataChanges = append([]fileChange{
 	{unix.SYS_FCHMOD, byDescriptor, noFlags, changeMode},
-	{unix.SYS_FCHMODAT, byFolder, noFlags, changeMode},
-	{unix.SYS_FCHMODAT2, byFolder, 3, changeMode},
+	{unix.SYS_FCHMODAT, byFolderAndPath, noFlags, changeMode},
+	{unix.SYS_FCHMODAT2, byFolderAndPath, 3, changeMode},
 	{unix.SYS_FCHOWN, byDescriptor, noFlags, changeOwner},
-	{unix.SYS_FCHOWNAT, byFolder, 4, changeOwner},
-	{unix.SYS_UTIMENSAT, byFolder, 3, changeTimes(time.Nanosecond)},
+	{unix.SYS_FCHOWNAT, byFolderAndPath, 4, changeOwner},
+	{unix.SYS_UTIMENSAT, byFolderAndPath, 3, changeTimes(time.Nanosecond)},
 }, archChanges...)
 
-// askFor adds rules that pass the calls to the broker.
-func (f *filter) askFor(list []change) {
+// askBrokerFor adds rules that pass the calls to the broker.
+func (f *filter) askBrokerFor(list []fileChange) {
 	for _, c := range list {
 		f.answer(ask, c.call)
 	}
 }
 
-func changeOf(call uint32) (change, bool) {
-	for _, list := range [][]change{changes, attributeChanges} {
-		if i := slices.IndexFunc(list, func(c change) bool { return c.call == call }); i >= 0 {
+// fileChangeOf returns the description of a system call, and false if the call changes no file.
+func fileChangeOf(call uint32) (fileChange, bool) {
+	for _, list := range [][]fileChange{metadataChanges, attributeChanges} {
+		if i := slices.IndexFunc(list, func(c fileChange) bool { return c.call == call }); i >= 0 {
 			return list[i], true
 		}
 	}
@@ -84,96 +86,118 @@ func changeOf(call uint32) (change, bool) {
 
 // carryOut opens the file that a request names, checks that the caller may change it, and makes the
 // change.
-func (b Broker) carryOut(listener int, r *request, c change) error {
+func (b Broker) carryOut(listener int, r *request, c fileChange) error {
 	fd, args, err := c.open(r)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = unix.Close(fd) }()
-	if err := control(listener, unix.SECCOMP_IOCTL_NOTIF_ID_VALID, unsafe.Pointer(&r.id)); err != nil {
-		return err // the number of the thread may belong to another one by now
+	if err := ioctl(listener, unix.SECCOMP_IOCTL_NOTIF_ID_VALID, unsafe.Pointer(&r.id)); err != nil {
+		return err // the caller has ended, so c.open may have read another thread with its ID
 	}
-	opened := restrict.DescriptorPath(fd)
-	var file, named unix.Stat_t
-	path, err := os.Readlink(opened)
-	if err != nil || unix.Fstat(fd, &file) != nil {
+	fdPath := restrict.DescriptorPath(fd)
+	var stat unix.Stat_t
+	realPath, err := os.Readlink(fdPath)
+	if err != nil || unix.Fstat(fd, &stat) != nil {
 		return unix.EPERM
 	}
-	// The path of a file in a mount that the caller has made would mislead, so the path must lead
-	// to the same file here. Deleted files and pipes have no path to check.
-	known := file.Nlink == 0 || !strings.HasPrefix(path, "/") || unix.Lstat(path, &named) == nil && named.Dev == file.Dev && named.Ino == file.Ino
+	isPathReliable := leadsTo(realPath, &stat)
 	// The broker's capabilities must not let the caller change another user's file.
-	lendsPrivilege := int(file.Uid) != os.Geteuid() && restrict.HasCapabilities()
-	if !known || lendsPrivilege || b.MayChange == nil || !b.MayChange(path) {
+	lendsPrivilege := int(stat.Uid) != os.Geteuid() && restrict.HasCapabilities()
+	if !isPathReliable || lendsPrivilege || b.MayChange == nil || !b.MayChange(realPath) {
 		b.recordDeviation(RefusedChange)
 		return unix.EPERM
 	}
-	return c.apply(target{r, b, opened, path, file}, args)
+	return c.apply(target{request: r, broker: b, path: fdPath, realPath: realPath, stat: stat}, args)
 }
 
-// ownPaths maps the path prefixes whose meaning depends on the process to their equivalents below
-// /proc/PID. The broker must resolve them for the caller, not for itself.
-var ownPaths = map[string]string{"/proc/self/": "/", "/proc/thread-self/": "/", "/dev/fd/": "/fd/", "/dev/stdout": "/fd/1", "/dev/stderr": "/fd/2"}
+// leadsTo reports whether the path that /proc shows for an open file names that file for the broker
+// too. It may not if the file lies in a mount that the caller has made.
+func leadsTo(path string, file *unix.Stat_t) bool {
+	if file.Nlink == 0 || !strings.HasPrefix(path, "/") {
+		return true // deleted files and pipes have no path to check
+	}
+	var atPath unix.Stat_t
+	return unix.Lstat(path, &atPath) == nil && atPath.Dev == file.Dev && atPath.Ino == file.Ino
+}
+
+// callerRelativePaths maps the path prefixes whose meaning depends on the process to their
+// equivalents below /proc/PID. The broker must resolve them for the caller, not for itself.
+var callerRelativePaths = map[string]string{"/proc/self/": "/", "/proc/thread-self/": "/", "/dev/fd/": "/fd/", "/dev/stdout": "/fd/1", "/dev/stderr": "/fd/2"}
 
 // open opens the file that a request names, and returns the remaining arguments.
-func (c change) open(r *request) (fd int, args []uint64, err error) {
-	// start is the caller's descriptor at which a relative path begins.
-	start, args, flags := int32(unix.AT_FDCWD), r.args[:], uint64(0)
-	if c.flags != noFlags {
-		flags = r.args[c.flags]
+func (c fileChange) open(r *request) (fd int, args []uint64, err error) {
+	args = r.args[:]
+	var flags uint64
+	if c.flagsArg != noFlags {
+		flags = r.args[c.flagsArg]
 	}
-	if c.naming == byDescriptor || c.naming == byFolder {
-		start, args = int32(args[0]), args[1:]
+	callerFD := int32(unix.AT_FDCWD)
+	if c.naming == byDescriptor || c.naming == byFolderAndPath {
+		callerFD, args = int32(args[0]), args[1:]
 	}
 	path := ""
 	if c.naming != byDescriptor {
-		if address := args[0]; address != 0 || start == unix.AT_FDCWD { // utimensat takes nil for the descriptor itself
-			if path, err = r.readText(address); err != nil {
+		address := args[0]
+		args = args[1:]
+		meansDescriptor := address == 0 && callerFD != unix.AT_FDCWD // as utimensat permits
+		if !meansDescriptor {
+			if path, err = r.readString(address); err != nil {
 				return 0, nil, err
-			} else if path == "" && flags&unix.AT_EMPTY_PATH == 0 {
+			}
+			if path == "" && flags&unix.AT_EMPTY_PATH == 0 {
 				return 0, nil, unix.ENOENT
 			}
 		}
-		args = args[1:]
 	}
+	noFollow := c.naming == byLink || flags&unix.AT_SYMLINK_NOFOLLOW != 0
+	fd, err = r.openAsCaller(callerFD, path, noFollow)
+	return fd, args, err
+}
+
+// openAsCaller opens the file that a path means for the calling thread. A relative path begins at
+// callerFD, which is a descriptor of the caller or AT_FDCWD. An empty path means callerFD itself.
+func (r *request) openAsCaller(callerFD int32, path string, noFollow bool) (fd int, err error) {
 	// A link through /proc/self would lead to the broker's own descriptors.
 	how := &unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC, Resolve: unix.RESOLVE_NO_MAGICLINKS}
-	if path != "" && (c.naming == byLink || flags&unix.AT_SYMLINK_NOFOLLOW != 0) {
+	if noFollow {
 		how.Flags |= unix.O_NOFOLLOW
 	}
-	process := "/proc/" + strconv.Itoa(int(r.thread))
+	callerProc := "/proc/" + strconv.Itoa(int(r.thread))
 	if strings.HasPrefix(path, "/") {
-		for own, meant := range ownPaths {
-			if rest, ok := strings.CutPrefix(path, own); ok {
-				path, how.Resolve = process+meant+rest, 0
+		for prefix, replacement := range callerRelativePaths {
+			if rest, ok := strings.CutPrefix(path, prefix); ok {
+				path = callerProc + replacement + rest
+				how.Resolve = 0 // the links in /proc are now those of the caller
 			}
 		}
-		fd, err = openWith(unix.AT_FDCWD, path, how)
-		return fd, args, err
+		return openat2(unix.AT_FDCWD, path, how)
 	}
-	from := process + "/cwd"
-	if start != unix.AT_FDCWD {
-		from = process + "/fd/" + strconv.Itoa(int(start))
+	basePath := callerProc + "/cwd"
+	if callerFD != unix.AT_FDCWD {
+		basePath = callerProc + "/fd/" + strconv.Itoa(int(callerFD))
 	}
-	if fd, err = unix.Open(from, unix.O_PATH|unix.O_CLOEXEC, 0); errors.Is(err, unix.ENOENT) {
-		return 0, nil, unix.EBADF
-	} else if errors.Is(err, unix.EACCES) {
-		return 0, nil, errUnread
-	} else if err != nil || path == "" {
-		return fd, args, err
+	base, err := unix.Open(basePath, unix.O_PATH|unix.O_CLOEXEC, 0)
+	switch {
+	case errors.Is(err, unix.ENOENT):
+		return 0, unix.EBADF
+	case errors.Is(err, unix.EACCES):
+		return 0, errUnreadableCall
+	case err != nil || path == "":
+		return base, err
 	}
-	folder := fd
-	defer func() { _ = unix.Close(folder) }()
-	fd, err = openWith(folder, path, how)
-	return fd, args, err
+	defer func() { _ = unix.Close(base) }()
+	return openat2(base, path, how)
 }
 
 // read copies memory of the caller. The result is shorter if the memory ends.
 func (r *request) read(address uint64, size int) ([]byte, error) {
 	b := make([]byte, size)
-	n, err := unix.ProcessVMReadv(int(r.thread), []unix.Iovec{{Base: &b[0], Len: uint64(size)}}, []unix.RemoteIovec{{Base: uintptr(address), Len: size}}, 0)
+	local := []unix.Iovec{{Base: &b[0], Len: uint64(size)}}
+	remote := []unix.RemoteIovec{{Base: uintptr(address), Len: size}}
+	n, err := unix.ProcessVMReadv(int(r.thread), local, remote, 0)
 	if errors.Is(err, unix.EPERM) || errors.Is(err, unix.ENOSYS) {
-		return nil, errUnread
+		return nil, errUnreadableCall
 	}
 	return b[:max(n, 0)], err
 }
@@ -190,8 +214,8 @@ func (r *request) readAll(address uint64, size int) ([]byte, error) {
 	return b, err
 }
 
-// readText returns a path or a name.
-func (r *request) readText(address uint64) (string, error) {
+// readString copies a C string of the caller, such as a path.
+func (r *request) readString(address uint64) (string, error) {
 	b, err := r.read(address, unix.PathMax)
 	if path, _, ok := bytes.Cut(b, []byte{0}); ok || err != nil {
 		return string(path), err
@@ -212,21 +236,22 @@ func changeMode(t target, args []uint64) error {
 
 // changeOwner carries out chown, as far as that needs no privileges.
 func changeOwner(t target, args []uint64) error {
-	user, group := int(int32(args[0])), int(int32(args[1])) // -1 keeps the present one
-	if user != -1 && user != os.Geteuid() || group != -1 && group != os.Getegid() {
+	const unchanged = -1
+	user, group := int(int32(args[0])), int(int32(args[1]))
+	if (user != unchanged && user != os.Geteuid()) || (group != unchanged && group != os.Getegid()) {
 		t.broker.recordDeviation(OtherOwner)
 	}
 	groups, _ := os.Getgroups() // after an error, fewer groups are permitted
-	sameUser := user == -1 || user == int(t.stat.Uid)
+	sameUser := user == unchanged || user == int(t.stat.Uid)
 	switch {
-	case sameUser && (group == -1 || group == int(t.stat.Gid)):
+	case sameUser && (group == unchanged || group == int(t.stat.Gid)):
 		return nil
 	case sameUser && (group == os.Getegid() || slices.Contains(groups, group)):
-		return unix.Chown(t.path, -1, group)
+		return unix.Chown(t.path, unchanged, group)
 	case os.Geteuid() != 0:
 		return unix.EPERM
 	case t.broker.IsPrivate != nil && t.broker.IsPrivate(t.realPath):
-		t.broker.recordDeviation(KeptOwner)
+		t.broker.recordDeviation(KeptOwner) // root is told that the call has succeeded
 		return nil
 	}
 	t.broker.recordDeviation(RefusedOwner)
@@ -240,19 +265,21 @@ func changeTimes(unit time.Duration) func(target, []uint64) error {
 		if args[0] == 0 { // a nil pointer means the present time
 			return unix.UtimesNanoAt(unix.AT_FDCWD, t.path, nil, 0)
 		}
-		size := 16
-		if unit == time.Second {
-			size = 8
+		const numberBytes = 8
+		hasFraction := unit != time.Second
+		timeBytes := numberBytes
+		if hasFraction {
+			timeBytes += numberBytes
 		}
-		b, err := t.readAll(args[0], 2*size)
+		var times [2]unix.Timespec // of the last access and the last modification
+		b, err := t.readAll(args[0], len(times)*timeBytes)
 		if err != nil {
 			return err
 		}
-		var times [2]unix.Timespec
 		for i := range times {
-			times[i].Sec = int64(binary.NativeEndian.Uint64(b[i*size:]))
-			if unit != time.Second {
-				times[i].Nsec = int64(binary.NativeEndian.Uint64(b[i*size+8:])) * int64(unit)
+			times[i].Sec = int64(binary.NativeEndian.Uint64(b[i*timeBytes:]))
+			if hasFraction {
+				times[i].Nsec = int64(binary.NativeEndian.Uint64(b[i*timeBytes+numberBytes:])) * int64(unit)
 			}
 		}
 		return unix.UtimesNanoAt(unix.AT_FDCWD, t.path, times[:], 0)

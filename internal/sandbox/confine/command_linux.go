@@ -8,40 +8,49 @@ import (
 	"farm/internal/sandbox/restrict"
 )
 
-// adjustment is a system call that changes another process.
+// This file has the seccomp filter of commands, and the confinement of their guard and supervisor.
+// reach_linux.go has the Landlock rules for the files of a command.
+
+// adjustment is a system call that changes the limits, priority or CPU affinity of a process.
 type adjustment struct {
-	call uint32
-	pid  uint32      // index of the argument with the process
-	only []condition // without these, the call names a group or all processes of a user
+	call   uint32
+	pidArg uint32 // index of the argument with the ID of the process
+	// ifSingle holds if the call names one process, and not a group or all processes of a user.
+	ifSingle []condition
 }
 
+const ioprioWhoProcess = 1 // IOPRIO_WHO_PROCESS
+
 var adjustments = []adjustment{
-	{unix.SYS_PRLIMIT64, 0, nil}, {unix.SYS_SCHED_SETAFFINITY, 0, nil}, {unix.SYS_SCHED_SETSCHEDULER, 0, nil},
-	{unix.SYS_SCHED_SETPARAM, 0, nil}, {unix.SYS_SCHED_SETATTR, 0, nil},
-	{unix.SYS_SETPRIORITY, 1, []condition{arg(0).is(unix.PRIO_PROCESS)}},
-	{unix.SYS_IOPRIO_SET, 1, []condition{arg(0).is(1)}}, // IOPRIO_WHO_PROCESS
+	{call: unix.SYS_PRLIMIT64},
+	{call: unix.SYS_SCHED_SETAFFINITY},
+	{call: unix.SYS_SCHED_SETSCHEDULER},
+	{call: unix.SYS_SCHED_SETPARAM},
+	{call: unix.SYS_SCHED_SETATTR},
+	{call: unix.SYS_SETPRIORITY, pidArg: 1, ifSingle: []condition{arg(0).is(unix.PRIO_PROCESS)}},
+	{call: unix.SYS_IOPRIO_SET, pidArg: 1, ifSingle: []condition{arg(0).is(ioprioWhoProcess)}},
 }
 
 // commandFilter returns a filter that permits all calls except those that would get around
-// Landlock. The parameter is the version of Landlock in use.
-func commandFilter(landlock int) filter {
+// the given version of Landlock.
+func commandFilter(version int) filter {
 	f := newFilter()
-	if landlock < truncateLandlock {
+	if version < truncateLandlock {
 		f.guardTruncation()
 	}
-	if landlock < signalLandlock {
+	if version < signalLandlock {
 		f.askForSignals(uint32(unix.Getpgrp()))
 	}
-	f.askFor(changes) // of modes, owners and times
+	f.askBrokerFor(metadataChanges)
 	// Without a new limit (argument 2 is nil), the call only reads.
 	f.answerIf(allow, unix.SYS_PRLIMIT64, arg(2).is(0), arg(2).upperHalf().is(0))
 	// A process may adjust itself (ID 0). The Broker decides about any other single process.
 	for _, a := range adjustments {
-		f.answerIf(allow, a.call, append([]condition{arg(a.pid).is(0)}, a.only...)...)
-		f.answerIf(ask, a.call, a.only...)
+		f.answerIf(allow, a.call, append([]condition{arg(a.pidArg).is(0)}, a.ifSingle...)...)
+		f.answerIf(ask, a.call, a.ifSingle...)
 		f.answer(fail(unix.EPERM), a.call)
 	}
-	f.askFor(attributeChanges)
+	f.askBrokerFor(attributeChanges)
 	// After ENOSYS, tools fall back on the older calls, which the broker handles.
 	f.answer(fail(unix.ENOSYS), unix.SYS_SETXATTRAT, unix.SYS_REMOVEXATTRAT)
 	f.answer(fail(unix.ENOSYS), unix.SYS_IO_URING_SETUP) // its operations pass no filter
@@ -52,7 +61,7 @@ func commandFilter(landlock int) filter {
 // and can inspect only each other. If the kernel can ensure it, they can also signal only each
 // other. maxLandlock, unless it is 0, limits the version of Landlock for tests.
 func EnterSupervision(maxLandlock int) error {
-	version, err := needLandlock(maxLandlock)
+	version, err := usableLandlock(maxLandlock)
 	if err != nil {
 		return err
 	}

@@ -28,7 +28,9 @@ func ChildAttr() *syscall.SysProcAttr {
 
 // Thread contains the resources of the thread that starts children. The thread opens
 // them before it is confined.
-type Thread struct{ descriptors *os.File }
+type Thread struct {
+	descriptors *os.File // the folder /proc/self/fd
+}
 
 // EnterThread confines the calling thread and all children that it starts. They cannot
 // gain privileges, and can open only the files that are necessary to start the program.
@@ -37,25 +39,25 @@ type Thread struct{ descriptors *os.File }
 //
 // After an error, the confinement is incomplete, but the result is usable.
 func EnterThread(program string) (*Thread, error) {
-	s := &Thread{}
-	s.descriptors, _ = os.Open("/proc/self/fd") // opened now, because the confined thread cannot open it later
+	t := &Thread{}
+	t.descriptors, _ = os.Open("/proc/self/fd") // opened now, because the confined thread cannot open it later
 	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
-		return s, fmt.Errorf("no_new_privs: %w", err)
+		return t, fmt.Errorf("no_new_privs: %w", err)
 	}
-	return s, landlock(program)
+	return t, landlock(program)
 }
 
 // Close releases the resources. The thread stays confined.
-func (s *Thread) Close() { _ = s.descriptors.Close() }
+func (t *Thread) Close() { _ = t.descriptors.Close() }
 
 // LastInherited returns the highest descriptor that a child would inherit, or the parameter last if
 // that is higher. Files that Go opens are closed in children, but descriptors that this process got
 // from its parent are not.
-func (s *Thread) LastInherited(last int) int {
-	if _, err := s.descriptors.Seek(0, io.SeekStart); err != nil {
+func (t *Thread) LastInherited(last int) int {
+	if _, err := t.descriptors.Seek(0, io.SeekStart); err != nil {
 		return last
 	}
-	names, _ := s.descriptors.Readdirnames(-1)
+	names, _ := t.descriptors.Readdirnames(-1)
 	for _, name := range names {
 		fd, err := strconv.Atoi(name)
 		if err != nil || fd <= last {
@@ -81,17 +83,18 @@ func Self(memory, ceiling int64) (denied []string) {
 	data := DataLimit(memory, runtime.GOMAXPROCS(0))
 	var inherited unix.Rlimit
 	_ = unix.Getrlimit(unix.RLIMIT_DATA, &inherited) // after an error, the limit cannot rise
+	dataCeiling := min(DataLimit(ceiling, runtime.NumCPU()), inherited.Max)
 	for _, l := range []struct {
-		name     string
-		which    int
-		cur, max uint64
+		name       string
+		resource   int
+		soft, hard uint64
 	}{
-		{"data", unix.RLIMIT_DATA, data, max(data, min(DataLimit(ceiling, runtime.NumCPU()), inherited.Max))},
+		{"data", unix.RLIMIT_DATA, data, max(data, dataCeiling)},
 		{"core", unix.RLIMIT_CORE, 0, 0},
 		{"nofile", unix.RLIMIT_NOFILE, maxFiles, maxFiles},
 		{"fsize", unix.RLIMIT_FSIZE, 0, 0},
 	} {
-		if err := unix.Setrlimit(l.which, &unix.Rlimit{Cur: l.cur, Max: l.max}); err != nil {
+		if err := unix.Setrlimit(l.resource, &unix.Rlimit{Cur: l.soft, Max: l.hard}); err != nil {
 			denied = append(denied, fmt.Sprintf("rlimit %s: %v", l.name, err))
 		}
 	}

@@ -23,10 +23,10 @@ type Thread struct{}
 func EnterThread(string) (*Thread, error) { return &Thread{}, nil }
 
 // Close does nothing on this system.
-func (s *Thread) Close() {}
+func (t *Thread) Close() {}
 
 // LastInherited returns last, the highest descriptor that a child needs.
-func (s *Thread) LastInherited(last int) int { return last }
+func (t *Thread) LastInherited(last int) int { return last }
 
 // LowerPriority does nothing on this system.
 func LowerPriority(*os.Process) {}

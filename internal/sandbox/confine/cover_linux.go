@@ -41,15 +41,16 @@ func CoverAttr() *syscall.SysProcAttr {
 // At least one hidden path must be a folder, because Cover uses hidden folders as scratch mount
 // points before it covers them.
 func Cover(hidden, readOnly, copied []string) error {
-	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil { // the machine must not see what follows
+	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil { // keeps the new mounts inside this namespace
 		return fmt.Errorf("mount: %w", err)
 	}
-	var folders []string
 	for _, path := range readOnly {
 		if err := bindReadOnly(path, path); err != nil {
 			return fmt.Errorf("mount %s: %w", path, err)
 		}
 	}
+	// Hidden files are covered at once. Hidden folders first serve as scratch mount points.
+	var folders []string
 	for _, path := range longestFirst(hidden) {
 		if st, err := os.Stat(path); err == nil && st.IsDir() {
 			folders = append(folders, path)
@@ -79,26 +80,27 @@ func Cover(hidden, readOnly, copied []string) error {
 }
 
 // coverWithCopies shows a copy in the place of each file. It writes the copies to a tmpfs, which it
-// mounts for a moment on the folder in the parameter place.
-func coverWithCopies(files []string, place string) error {
+// mounts for a moment on the scratch folder.
+func coverWithCopies(files []string, scratch string) error {
 	if len(files) == 0 {
 		return nil
 	}
-	if err := unix.Mount("farm", place, "tmpfs", 0, "mode=700,size=8m"); err != nil {
-		return fmt.Errorf("mount %s: %w", place, err)
+	if err := unix.Mount("farm", scratch, "tmpfs", 0, "mode=700,size=8m"); err != nil {
+		return fmt.Errorf("mount %s: %w", scratch, err)
 	}
 	for i, path := range files {
-		copied := filepath.Join(place, strconv.Itoa(i))
+		copied := filepath.Join(scratch, strconv.Itoa(i))
 		if content, err := os.ReadFile(path); err == nil && os.WriteFile(copied, content, 0o444) == nil {
 			_ = bindReadOnly(copied, path) // without the copy, only the tools that check the owner of this file fail
 		}
 	}
-	return os.NewSyscallError("umount", unix.Unmount(place, unix.MNT_DETACH))
+	return os.NewSyscallError("umount", unix.Unmount(scratch, unix.MNT_DETACH))
 }
 
 // longestFirst sorts paths so that each comes before the folders above it, and drops duplicates.
 func longestFirst(paths []string) []string {
-	return slices.Compact(slices.SortedFunc(slices.Values(paths), func(a, b string) int { return cmp.Or(len(b)-len(a), cmp.Compare(a, b)) }))
+	byLength := func(a, b string) int { return cmp.Or(len(b)-len(a), cmp.Compare(a, b)) }
+	return slices.Compact(slices.SortedFunc(slices.Values(paths), byLength))
 }
 
 // mountEmpty covers a folder with one that nobody can enter.
@@ -106,7 +108,8 @@ func mountEmpty(path string) error {
 	return unix.Mount("farm", path, "tmpfs", unix.MS_RDONLY, "mode=0,size=4k")
 }
 
-// bindReadOnly shows a file at path. A device cannot be opened there.
+// bindReadOnly mounts a file read-only at a path. If the file is a device, it cannot be opened
+// there.
 func bindReadOnly(file, path string) error {
 	if err := unix.Mount(file, path, "", unix.MS_BIND, ""); err != nil {
 		return err
@@ -117,9 +120,9 @@ func bindReadOnly(file, path string) error {
 // pinFolders keeps a command from renaming the folders above the paths, and putting other folders
 // in their place. The kernel refuses to rename a folder that is a mount point anywhere in the mount
 // namespace. A mount on the folder itself would hide its content, so pinFolders binds a second view
-// of the whole tree to the folder in the parameter place, and mounts on the folders in that view.
-// The caller must then cover the view.
-func pinFolders(paths []string, place string) error {
+// of the whole tree to the scratch folder, and mounts on the folders in that view. The caller must
+// then cover the view.
+func pinFolders(paths []string, scratch string) error {
 	var folders []string
 	for _, path := range paths {
 		for path = filepath.Dir(path); path != "/"; path = filepath.Dir(path) {
@@ -128,11 +131,11 @@ func pinFolders(paths []string, place string) error {
 			}
 		}
 	}
-	if err := unix.Mount("/", place, "", unix.MS_BIND|unix.MS_REC, ""); err != nil {
-		return fmt.Errorf("mount %s: %w", place, err)
+	if err := unix.Mount("/", scratch, "", unix.MS_BIND|unix.MS_REC, ""); err != nil {
+		return fmt.Errorf("mount %s: %w", scratch, err)
 	}
 	for _, folder := range longestFirst(folders) {
-		if err := mountEmpty(place + folder); err != nil {
+		if err := mountEmpty(scratch + folder); err != nil {
 			return fmt.Errorf("mount %s: %w", folder, err)
 		}
 	}

@@ -8,6 +8,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file builds seccomp filters, which are programs of classic BPF. Such a program has one
+// register, and can only jump forward. A filter begins with newFilter, gets rules from answer and
+// answerIf, and ends with otherwise. Between two rules, the register has the number of the call.
+
 // filter is a seccomp program. The first rule that matches a system call answers it.
 type filter []syscall.SockFilter
 
@@ -34,7 +38,7 @@ type condition struct {
 	values       []uint32
 }
 
-// arg begins a condition for the lower half of argument i.
+// arg begins a condition for the lower half of argument i, as in arg(0).masked(m).is(a, b).
 func arg(i uint32) condition { return condition{offset: dataArgs + 8*i, mask: ^uint32(0)} }
 
 func (c condition) upperHalf() condition { c.offset += 4; return c }
@@ -47,13 +51,14 @@ func load(offset uint32) syscall.SockFilter {
 	return syscall.SockFilter{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, K: offset}
 }
 
-func finish(a action) syscall.SockFilter {
+// ret returns the instruction that ends the filter with an answer.
+func ret(a action) syscall.SockFilter {
 	return syscall.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: uint32(a)}
 }
 
-// compare returns a jump that skips ifEqual instructions if the loaded value is k, and otherwise
-// ifNot instructions.
-func compare(k uint32, ifEqual, ifNot int) syscall.SockFilter {
+// jumpIfEqual returns a jump that skips ifEqual instructions if the loaded value is k, and
+// otherwise ifNot instructions.
+func jumpIfEqual(k uint32, ifEqual, ifNot int) syscall.SockFilter {
 	return syscall.SockFilter{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, Jt: uint8(ifEqual), Jf: uint8(ifNot), K: k}
 }
 
@@ -61,16 +66,17 @@ func compare(k uint32, ifEqual, ifNot int) syscall.SockFilter {
 // have other numbers.
 func newFilter() filter {
 	const x32 = 0x40000000 // marks the calls of a variant of amd64
+	skipUnlessX32 := syscall.SockFilter{Code: unix.BPF_JMP | unix.BPF_JGE | unix.BPF_K, Jf: 1, K: x32}
 	return filter{
-		load(dataArch), compare(auditArch, 1, 0), finish(unix.SECCOMP_RET_KILL_PROCESS),
-		load(dataCall), {Code: unix.BPF_JMP | unix.BPF_JGE | unix.BPF_K, Jf: 1, K: x32}, finish(fail(unix.ENOSYS)),
+		load(dataArch), jumpIfEqual(auditArch, 1, 0), ret(unix.SECCOMP_RET_KILL_PROCESS),
+		load(dataCall), skipUnlessX32, ret(fail(unix.ENOSYS)),
 	}
 }
 
 // answer adds a rule for each of the calls.
 func (f *filter) answer(a action, calls ...uint32) {
 	for _, call := range calls {
-		*f = append(*f, compare(call, 0, 1), finish(a))
+		*f = append(*f, jumpIfEqual(call, 0, 1), ret(a))
 	}
 }
 
@@ -78,21 +84,23 @@ func (f *filter) answer(a action, calls ...uint32) {
 func (f *filter) answerIf(a action, call uint32, conditions ...condition) {
 	// The rule is built from its end, so that each test knows how far to jump if it fails. It then
 	// lands on the last instruction, which loads the number of the call for the next rule.
-	body := filter{finish(a)}
+	body := filter{ret(a)}
 	for _, c := range conditions {
 		test := filter{load(c.offset), {Code: unix.BPF_ALU | unix.BPF_AND | unix.BPF_K, K: c.mask}}
 		for i, v := range c.values {
 			if rest := len(c.values) - 1 - i; rest > 0 {
-				test = append(test, compare(v, rest, 0))
+				test = append(test, jumpIfEqual(v, rest, 0)) // a match skips the remaining values
 			} else {
-				test = append(test, compare(v, 0, len(body)))
+				test = append(test, jumpIfEqual(v, 0, len(body))) // no match skips the body
 			}
 		}
 		body = append(test, body...)
 	}
 	// Another call skips the body and the final load, because its number is still loaded.
-	*f = append(append(append(*f, compare(call, 0, len(body)+1)), body...), load(dataCall))
+	*f = append(*f, jumpIfEqual(call, 0, len(body)+1))
+	*f = append(*f, body...)
+	*f = append(*f, load(dataCall))
 }
 
-// otherwise completes the filter.
-func (f *filter) otherwise(a action) filter { return append(*f, finish(a)) }
+// otherwise completes the filter with the answer for all calls that match no rule.
+func (f *filter) otherwise(a action) filter { return append(*f, ret(a)) }

@@ -68,20 +68,20 @@ func landlockVersion() (int, error) {
 
 // allRights returns the rights for files and TCP that a version of Landlock knows.
 func allRights(version int) restrict.Rights {
-	attr := restrict.Rights{Files: landlockFS1}
+	rights := restrict.Rights{Files: landlockFS1}
 	if version >= 2 {
-		attr.Files |= landlockFS2
+		rights.Files |= landlockFS2
 	}
 	if version >= 3 {
-		attr.Files |= landlockFS3
+		rights.Files |= landlockFS3
 	}
 	if version >= 4 {
-		attr.Network = landlockNet4
+		rights.Network = landlockNet4
 	}
 	if version >= 5 {
-		attr.Files |= landlockFS5
+		rights.Files |= landlockFS5
 	}
-	return attr
+	return rights
 }
 
 // allowStart permits the files that are necessary to start the program: the program itself,
@@ -97,12 +97,12 @@ func allowStart(rules *restrict.Ruleset, program string) error {
 	if err != nil {
 		return fmt.Errorf("landlock: %w", err)
 	}
-	const start = unix.LANDLOCK_ACCESS_FS_READ_FILE | unix.LANDLOCK_ACCESS_FS_EXECUTE
+	const startRights = unix.LANDLOCK_ACCESS_FS_READ_FILE | unix.LANDLOCK_ACCESS_FS_EXECUTE
 	allowed := maps.Clone(startFiles)
 	for _, folder := range libraryFolders(string(mapped), self) {
-		allowed[folder] = start
+		allowed[folder] = startRights
 	}
-	allowed[program] = start
+	allowed[program] = startRights
 	for path, access := range allowed {
 		if err := rules.Allow(path, access); err != nil && !errors.Is(err, unix.ENOENT) {
 			return fmt.Errorf("landlock: %s: %w", path, err)
@@ -117,9 +117,12 @@ func libraryFolders(mapped, self string) (folders []string) {
 	const newline = `\012` // the only character that the file escapes
 	self = strings.ReplaceAll(self, "\n", newline)
 	for line := range strings.SplitSeq(mapped, "\n") {
-		// address, permissions, offset, device, inode, path
+		// A line has addresses, permissions, offset, device, inode and path.
+		const permissionsField, fieldsBeforePath = 1, 5
 		before, path, isFile := strings.Cut(line, " /")
-		if f := strings.Fields(before); isFile && len(f) == 5 && strings.Contains(f[1], "x") && "/"+path != self && !strings.HasSuffix(path, " (deleted)") {
+		fields := strings.Fields(before)
+		hasCode := isFile && len(fields) == fieldsBeforePath && strings.Contains(fields[permissionsField], "x")
+		if hasCode && "/"+path != self && !strings.HasSuffix(path, " (deleted)") {
 			folders = append(folders, filepath.Dir("/"+strings.ReplaceAll(path, newline, "\n")))
 		}
 	}

@@ -11,8 +11,8 @@ import (
 
 // mountWatch notices mounts and unmounts.
 type mountWatch struct {
-	fd   int // no os.File, whose poller would take the events
-	seen bool
+	fd   int  // of mountinfo; no os.File, because Go's poller would consume the events
+	seen bool // a change has been reported
 }
 
 func watchMounts() (*mountWatch, error) {

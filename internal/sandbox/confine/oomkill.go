@@ -15,7 +15,7 @@ import (
 func MemoryKills() uint64 {
 	began := time.Now()
 	n, _ := readKills(killCounter())
-	lastKills.Store(&killCount{n, began})
+	lastKills.Store(&killCount{kills: n, read: began})
 	return n
 }
 
@@ -25,7 +25,7 @@ const recentKillsAge = 50 * time.Millisecond
 // killCount is a result of MemoryKills.
 type killCount struct {
 	kills uint64
-	read  time.Time
+	read  time.Time // when the reading began
 }
 
 var lastKills atomic.Pointer[killCount]
@@ -39,6 +39,7 @@ func RecentMemoryKills() uint64 {
 	return MemoryKills()
 }
 
+// killCounter returns the path of the file that counts the kills.
 var killCounter = sync.OnceValue(func() string {
 	groups, _ := os.ReadFile("/proc/self/cgroup") // without the file there are no groups
 	return findKillCounter("/sys/fs/cgroup", string(groups))
@@ -61,6 +62,7 @@ func findKillCounter(root, groups string) string {
 	return "/proc/vmstat"
 }
 
+// readKills returns the number in the line oom_kill of a file.
 func readKills(file string) (n uint64, ok bool) {
 	b, _ := os.ReadFile(file) // a missing file has no counter
 	_, rest, _ := strings.Cut(string(b), "\noom_kill ")

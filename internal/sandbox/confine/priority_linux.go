@@ -20,23 +20,23 @@ const (
 	autogroupPause = 20 * time.Millisecond
 )
 
-// autogroupTurn lets one child at a time wait for the kernel's permission.
-var autogroupTurn sync.Mutex
+// autogroupMu lets one child at a time wait for the kernel's permission.
+var autogroupMu sync.Mutex
 
 // LowerPriority gives a child less processor time, and makes it the first process to be
 // killed if memory is short. This protects other processes. Errors are ignored, because
 // some systems lack these settings and confinement does not depend on them.
 func LowerPriority(p *os.Process) {
-	own := 0
+	ownNice := 0
 	if inverted, err := unix.Getpriority(unix.PRIO_PROCESS, 0); err == nil {
-		own = 20 - inverted // the system call returns 20 minus the nice value
+		ownNice = 20 - inverted // the system call returns 20 minus the nice value
 	}
-	_ = unix.Setpriority(unix.PRIO_PGRP, p.Pid, max(own, 0)+childNice)
+	_ = unix.Setpriority(unix.PRIO_PGRP, p.Pid, max(ownNice, 0)+childNice)
 	_ = os.WriteFile("/proc/"+strconv.Itoa(p.Pid)+"/oom_score_adj", []byte(strconv.Itoa(oomScore)), 0)
 	if errors.Is(lowerAutogroup(p), syscall.EAGAIN) {
-		go func() {
-			autogroupTurn.Lock()
-			defer autogroupTurn.Unlock()
+		go func() { // retry in the background
+			autogroupMu.Lock()
+			defer autogroupMu.Unlock()
 			for errors.Is(lowerAutogroup(p), syscall.EAGAIN) {
 				time.Sleep(autogroupPause)
 			}

@@ -59,31 +59,34 @@ var networkCalls = []uint32{
 	unix.SYS_GETSOCKOPT, unix.SYS_SETSOCKOPT, unix.SYS_SENDTO, unix.SYS_RECVFROM, unix.SYS_RECVMSG, unix.SYS_SENDMMSG, unix.SYS_RECVMMSG,
 }
 
-// programFilter returns the filter of the program in the process pid.
-func programFilter(pid uint32, network bool, landlock int) filter {
+// programFilter returns the seccomp filter of the program in the process pid, for the given
+// version of Landlock.
+func programFilter(pid uint32, network bool, version int) filter {
 	f := newFilter()
-	if landlock < truncateLandlock { // this version does not govern truncation
+	if version < truncateLandlock { // this version does not govern truncation
 		f.guardTruncation()
 	}
-	// RLIMIT_DATA counts neither shared memory nor stacks and huge pages.
-	const uncounted = unix.MAP_SHARED | unix.MAP_ANONYMOUS | unix.MAP_GROWSDOWN | unix.MAP_HUGETLB
-	f.answerIf(allow, unix.SYS_MMAP, arg(3).masked(uncounted).is(0, unix.MAP_SHARED, unix.MAP_ANONYMOUS))
+	// RLIMIT_DATA counts neither shared anonymous memory nor stacks and huge pages. So a mapping
+	// can be either shared or anonymous, and must lack the other two flags.
+	const checkedFlags = unix.MAP_SHARED | unix.MAP_ANONYMOUS | unix.MAP_GROWSDOWN | unix.MAP_HUGETLB
+	f.answerIf(allow, unix.SYS_MMAP, arg(3).masked(checkedFlags).is(0, unix.MAP_SHARED, unix.MAP_ANONYMOUS))
 	f.answer(fail(unix.EPERM), unix.SYS_MMAP)
 	f.allowRuntime(pid)
 	f.answer(allow, programCalls...)
 	f.answerIf(allow, unix.SYS_RENAMEAT2, arg(4).masked(unix.RENAME_WHITEOUT).is(0))
 	f.answerIf(allow, unix.SYS_FCNTL, arg(1).is(unix.F_DUPFD, unix.F_DUPFD_CLOEXEC,
 		unix.F_GETLK, unix.F_SETLK, unix.F_SETLKW, unix.F_OFD_GETLK, unix.F_OFD_SETLK, unix.F_OFD_SETLKW))
-	f.answerIf(allow, unix.SYS_PRLIMIT64, arg(0).is(0), arg(2).is(0), arg(2).upperHalf().is(0)) // reads a limit
-	// A thread with descriptors of its own could keep deleted files where nobody looks for them.
+	f.answerIf(allow, unix.SYS_PRLIMIT64, arg(0).is(0), arg(2).is(0), arg(2).upperHalf().is(0)) // only reads its own limits
+	// The program can start only threads, which the broker counts. A thread with descriptors of its
+	// own could keep deleted files where nobody looks for them.
 	const thread = unix.CLONE_THREAD | unix.CLONE_FILES
 	f.answerIf(ask, unix.SYS_CLONE, arg(0).masked(thread|cloneNamespaces).is(thread))
 	f.answer(ask, unix.SYS_EXECVE)
-	f.askFor(changes)                                   // of modes, owners and times
+	f.askBrokerFor(metadataChanges)
 	f.answer(fail(unix.EOPNOTSUPP), unix.SYS_FALLOCATE) // it fills a disk faster than anybody can measure
 	f.answer(fail(unix.ENOTTY), unix.SYS_IOCTL)
 	if network {
-		const typeBits = 0xf
+		const typeBits = 0xf // the other bits are flags, such as SOCK_CLOEXEC
 		f.answerIf(allow, unix.SYS_SOCKET, arg(0).is(unix.AF_INET, unix.AF_INET6),
 			arg(1).masked(typeBits).is(unix.SOCK_STREAM, unix.SOCK_DGRAM), arg(2).is(0, unix.IPPROTO_TCP, unix.IPPROTO_UDP))
 		f.answer(allow, networkCalls...)
@@ -93,7 +96,7 @@ func programFilter(pid uint32, network bool, landlock int) filter {
 
 // Plan returns the confinement of the program in the process pid, which must enter it itself.
 func (r ProgramRules) Plan(pid int) (restrict.Plan, error) {
-	version, err := needLandlock(r.MaxLandlock)
+	version, err := usableLandlock(r.MaxLandlock)
 	if err != nil {
 		return restrict.Plan{}, err
 	}
@@ -115,9 +118,9 @@ func (r ProgramRules) Plan(pid int) (restrict.Plan, error) {
 	return plan, nil
 }
 
-// needLandlock returns the version of Landlock to use, or an error if that is too old. The
+// usableLandlock returns the version of Landlock to use, or an error if that is too old. The
 // parameter limit, unless it is 0, is the highest version to use.
-func needLandlock(limit int) (int, error) {
+func usableLandlock(limit int) (int, error) {
 	version, err := landlockVersion()
 	if err != nil {
 		return 0, fmt.Errorf("the kernel offers no Landlock (%w): use Linux 5.19 or later, with landlock in its parameter lsm", errors.Unwrap(err))
@@ -125,8 +128,8 @@ func needLandlock(limit int) (int, error) {
 	if limit > 0 {
 		version = min(version, limit)
 	}
-	if version < leastLandlock {
-		return 0, fmt.Errorf("the kernel has version %d of Landlock, and the sandbox needs version %d: use Linux 5.19 or later", version, leastLandlock)
+	if version < minLandlock {
+		return 0, fmt.Errorf("the kernel has version %d of Landlock, and the sandbox needs version %d: use Linux 5.19 or later", version, minLandlock)
 	}
 	return version, nil
 }

@@ -30,55 +30,57 @@ const MaxHeld = 512
 // /home/a except .farm. In these three folders, a command cannot create, remove or rename entries.
 //
 // A rule belongs to a file, not to its path, so it ends when another file or a mount takes the
-// place.
+// place. Enter therefore records the state of the files, and Current tells whether the next command
+// can reuse the confined thread.
 type CommandRules struct {
 	Hidden, ReadOnly []string // real paths
 	MaxLandlock      int      // as in ProgramRules
 
 	// These describe the files at the last call of Enter.
-	access  Access
-	folders []identity        // of access.Own and access.Granted
-	stamps  map[string]stamp  // of the folders above the protected paths
-	mounts  map[string]uint64 // mount IDs of the permitted paths
-	watch   *mountWatch
-	held    []int // files that stay open, so that their rules last
+	access       Access
+	folders      []fileID             // of access.Own and access.Granted
+	folderStates map[string]fileState // of the folders above the protected paths
+	mounts       map[string]uint64    // mount IDs of the permitted paths
+	watch        *mountWatch
+	held         []int // files that stay open, so that their rules last
 }
 
-// identity tells files apart.
-type identity struct {
-	major, minor uint32
+// fileID tells files apart.
+type fileID struct {
+	major, minor uint32 // of the device
 	inode        uint64
 }
 
-// A stamp is the state of a folder. It changes when an entry is added, removed or renamed, and when
-// another folder or a mount takes the place.
-type stamp struct {
-	identity
+// fileState shows whether a path has changed. The state of a folder changes when an entry is added,
+// removed or renamed, and when another folder or a mount takes the place.
+type fileState struct {
+	fileID
 	mount   uint64
-	changed unix.StatxTimestamp
+	changed unix.StatxTimestamp // ctime
 }
 
-// stampOf returns the stamp of a path or, if that is empty, of the descriptor. It never waits for a
+// stateOf returns the state of a path or, if that is empty, of the descriptor. It never waits for a
 // file server.
-func stampOf(fd int, path string) stamp {
+func stateOf(fd int, path string) fileState {
 	const (
 		flags  = unix.AT_EMPTY_PATH | unix.AT_STATX_DONT_SYNC | unix.AT_NO_AUTOMOUNT
 		fields = unix.STATX_INO | unix.STATX_CTIME | unix.STATX_MNT_ID | unix.STATX_MNT_ID_UNIQUE
 	)
 	var st unix.Statx_t
-	_ = unix.Statx(fd, path, flags, fields, &st) // a missing file has the zero stamp
-	return stamp{identity{st.Dev_major, st.Dev_minor, st.Ino}, st.Mnt_id, st.Ctime}
+	_ = unix.Statx(fd, path, flags, fields, &st) // a missing file has the zero state
+	id := fileID{major: st.Dev_major, minor: st.Dev_minor, inode: st.Ino}
+	return fileState{fileID: id, mount: st.Mnt_id, changed: st.Ctime}
 }
 
-func identities(paths ...[]string) (list []identity) {
+func identities(paths ...[]string) (list []fileID) {
 	for _, path := range slices.Concat(paths...) {
-		list = append(list, stampOf(unix.AT_FDCWD, path).identity)
+		list = append(list, stateOf(unix.AT_FDCWD, path).fileID)
 	}
 	return list
 }
 
-func identitySet(paths ...[]string) map[identity]bool {
-	set := map[identity]bool{}
+func fileIDSet(paths ...[]string) map[fileID]bool {
+	set := map[fileID]bool{}
 	for _, id := range identities(paths...) {
 		set[id] = true
 	}
@@ -90,15 +92,15 @@ func identitySet(paths ...[]string) map[identity]bool {
 // does unless it has the setting asyncpreemptoff. The caller must call Release when the thread
 // ends, and also after an error.
 func (c *CommandRules) Enter(access Access) (listener int, err error) {
-	version, err := needLandlock(c.MaxLandlock)
+	version, err := usableLandlock(c.MaxLandlock)
 	if err != nil {
 		return 0, err
 	}
-	set, err := newScopedRuleset(commandRights, version)
+	rules, err := newScopedRuleset(commandRights, version)
 	if err != nil {
 		return 0, err
 	}
-	defer set.Close()
+	defer rules.Close()
 	for _, folder := range slices.Concat(access.Own, access.Granted) {
 		if fd, err := restrict.OpenReal(folder, unix.O_DIRECTORY); err == nil {
 			c.hold(fd)
@@ -109,12 +111,12 @@ func (c *CommandRules) Enter(access Access) (listener int, err error) {
 	}
 	c.access = access
 	c.folders = identities(access.Own, access.Granted)
-	c.stamps = map[string]stamp{}
+	c.folderStates = map[string]fileState{}
 	c.mounts = map[string]uint64{}
-	if err := errors.Join(c.allowSurroundings(set), set.AllowAll(commandRights, access.Own...)); err != nil {
+	if err := errors.Join(c.allowUnprotected(rules), rules.AllowAll(commandRights, access.Own...)); err != nil {
 		return 0, fmt.Errorf("landlock: %w", err)
 	}
-	if err := set.EnterUnprivileged(); err != nil {
+	if err := rules.EnterUnprivileged(); err != nil {
 		return 0, err
 	}
 	return restrict.Listen(commandFilter(version))
@@ -148,8 +150,8 @@ func (c *CommandRules) Current(access Access) bool {
 	if !c.access.sameGrants(access) || c.watch.changed() {
 		return false
 	}
-	for path, then := range c.stamps {
-		if stampOf(unix.AT_FDCWD, path) != then {
+	for path, atEnter := range c.folderStates {
+		if stateOf(unix.AT_FDCWD, path) != atEnter {
 			return false
 		}
 	}
@@ -162,64 +164,65 @@ func (c *CommandRules) Remounted() string {
 	if c.watch == nil || !c.watch.changed() {
 		return ""
 	}
-	for path, then := range c.mounts {
-		if now := stampOf(unix.AT_FDCWD, path).mount; now != then && now != 0 {
+	for path, atEnter := range c.mounts {
+		if now := stateOf(unix.AT_FDCWD, path).mount; now != atEnter && now != 0 { // 0: the file is missing
 			return path
 		}
 	}
 	return ""
 }
 
-// allowSurroundings permits all files outside the protected paths. Inside them, it permits reading
+// allowUnprotected permits all files outside the protected paths. Inside them, it permits reading
 // the read-only paths, and changing the writable ones.
-func (c *CommandRules) allowSurroundings(set *restrict.Ruleset) error {
+func (c *CommandRules) allowUnprotected(rules *restrict.Ruleset) error {
 	protected := slices.Concat(c.Hidden, c.ReadOnly, c.access.ReadOnly)
 	if len(protected) == 0 {
-		return set.AllowAll(commandRights, "/")
+		return rules.AllowAll(commandRights, "/")
 	}
-	ways := Ways(protected)
+	ancestors := Ways(protected)
 	// A rule applies to a file under all its names, so identities are compared instead of paths.
-	excluded := identitySet(protected, ways)
-	for _, folder := range ways {
-		s := stampOf(unix.AT_FDCWD, folder)
-		const clockStep = 20 * time.Millisecond // a second change within it can leave the same time
-		if time.Since(time.Unix(s.changed.Sec, int64(s.changed.Nsec))).Abs() < clockStep {
-			s.changed.Sec = 0 // so that Current finds a difference
+	excluded := fileIDSet(protected, ancestors)
+	for _, folder := range ancestors {
+		state := stateOf(unix.AT_FDCWD, folder)
+		// File times are coarse, so a second change soon after the first can leave the same time.
+		const clockStep = 20 * time.Millisecond
+		if time.Since(time.Unix(state.changed.Sec, int64(state.changed.Nsec))).Abs() < clockStep {
+			state.changed.Sec = 0 // so that Current finds a difference
 		}
-		c.stamps[folder] = s
+		c.folderStates[folder] = state
 	}
-	for _, folder := range ways {
-		c.allowEntries(set, folder, slices.Concat(protected, ways), excluded)
+	for _, folder := range ancestors {
+		c.allowEntries(rules, folder, slices.Concat(protected, ancestors), excluded)
 	}
-	aroundHidden := identitySet(c.Hidden, Ways(c.Hidden))
+	hiddenAndAbove := fileIDSet(c.Hidden, Ways(c.Hidden))
 	for _, path := range slices.Concat(c.ReadOnly, c.access.ReadOnly) {
-		c.allowApart(set, path, unix.LANDLOCK_ACCESS_FS_READ_FILE, aroundHidden)
+		c.allowSingle(rules, path, unix.LANDLOCK_ACCESS_FS_READ_FILE, hiddenAndAbove)
 	}
 	for _, path := range c.access.Writable {
-		c.allowApart(set, path, commandRights, excluded)
+		c.allowSingle(rules, path, commandRights, excluded)
 	}
 	return nil
 }
 
 // allowEntries permits the entries of a folder, except for links and for entries with one of the
 // given paths or identities.
-func (c *CommandRules) allowEntries(set *restrict.Ruleset, folder string, paths []string, excluded map[identity]bool) {
+func (c *CommandRules) allowEntries(rules *restrict.Ruleset, folder string, excludedPaths []string, excluded map[fileID]bool) {
 	entries, _ := os.ReadDir(folder) // what cannot be listed stays out of reach
-	forgetful := forgetsInodes(folder)
+	mustHold := forgetsInodes(folder)
 	for _, e := range entries {
 		path := filepath.Join(folder, e.Name())
-		if e.Type() == os.ModeSymlink || slices.Contains(paths, path) {
+		if e.Type() == os.ModeSymlink || slices.Contains(excludedPaths, path) {
 			continue
 		}
 		fd, err := unix.Open(path, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 		if err != nil {
 			continue
 		}
-		if s := stampOf(fd, ""); !excluded[s.identity] {
-			_ = set.AllowOpen(fd, commandRights) // Landlock refuses the files of some special file systems
+		if s := stateOf(fd, ""); !excluded[s.fileID] {
+			_ = rules.AllowOpen(fd, commandRights) // Landlock refuses the files of some special file systems
 			c.mounts[path] = s.mount
 		}
-		if forgetful {
+		if mustHold {
 			c.hold(fd)
 		} else {
 			_ = unix.Close(fd)
@@ -227,8 +230,8 @@ func (c *CommandRules) allowEntries(set *restrict.Ruleset, folder string, paths 
 	}
 }
 
-// allowApart gives rights to a real path, unless that is hidden or has one of the identities.
-func (c *CommandRules) allowApart(set *restrict.Ruleset, path string, rights uint64, excluded map[identity]bool) {
+// allowSingle gives rights to a real path, unless that is hidden or has one of the identities.
+func (c *CommandRules) allowSingle(rules *restrict.Ruleset, path string, rights uint64, excluded map[fileID]bool) {
 	if WithinAny(path, c.Hidden) {
 		return
 	}
@@ -236,8 +239,8 @@ func (c *CommandRules) allowApart(set *restrict.Ruleset, path string, rights uin
 	if err != nil {
 		return // it may have been removed
 	}
-	if s := stampOf(fd, ""); !excluded[s.identity] {
-		_ = set.AllowOpen(fd, rights) // as in allowEntries
+	if s := stateOf(fd, ""); !excluded[s.fileID] {
+		_ = rules.AllowOpen(fd, rights) // as in allowEntries
 		c.mounts[path] = s.mount
 	}
 	c.hold(fd)

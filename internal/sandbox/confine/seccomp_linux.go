@@ -11,10 +11,10 @@ import (
 	"farm/internal/sandbox/restrict"
 )
 
-// A child can use only the system calls that the Go runtime and, in a program with cgo, the
-// threads of the C library need. All others fail with EPERM. So a child can use its memory
-// and descriptors and create threads. It cannot open files, create sockets or processes,
-// execute programs, or reach other processes.
+// This file has the seccomp filter that Self installs in a child. The child can use only the system
+// calls that the Go runtime and, in a program with cgo, the threads of the C library need. All
+// others fail with EPERM. So it can use its memory and descriptors and create threads. It cannot
+// open files, create sockets or processes, execute programs, or reach other processes.
 
 // allowedCalls are permitted with any arguments. The most frequent ones come first, because
 // the filter checks them in this order.
@@ -60,9 +60,9 @@ func childFilter(pid uint32) filter {
 // filter to all threads, so this also works in programs with cgo, where
 // syscall.AllThreadsSyscall fails.
 func installFilter() error {
-	other, err := restrict.Install(childFilter(uint32(os.Getpid())), unix.SECCOMP_FILTER_FLAG_TSYNC)
-	if other != 0 {
-		return fmt.Errorf("seccomp: thread %d already has another filter", other)
+	failedThread, err := restrict.Install(childFilter(uint32(os.Getpid())), unix.SECCOMP_FILTER_FLAG_TSYNC)
+	if failedThread != 0 {
+		return fmt.Errorf("seccomp: thread %d already has another filter", failedThread)
 	}
 	return err
 }

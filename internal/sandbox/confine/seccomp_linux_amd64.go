@@ -6,6 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// auditArch identifies this architecture to a seccomp filter.
 const auditArch = unix.AUDIT_ARCH_X86_64
 
 // archCalls are the permitted system calls that only this architecture has.
@@ -17,14 +18,14 @@ var archFileCalls = []uint32{
 	unix.SYS_LINK, unix.SYS_SYMLINK, unix.SYS_READLINK, unix.SYS_GETDENTS, unix.SYS_DUP2, unix.SYS_PIPE, unix.SYS_POLL, unix.SYS_SELECT, unix.SYS_GETPGRP,
 }
 
-// archChanges are the older forms of changes.
-var archChanges = []change{
+// archChanges are the older forms of metadataChanges.
+var archChanges = []fileChange{
 	{unix.SYS_CHMOD, byPath, noFlags, changeMode},
 	{unix.SYS_CHOWN, byPath, noFlags, changeOwner},
 	{unix.SYS_LCHOWN, byLink, noFlags, changeOwner},
 	{unix.SYS_UTIME, byPath, noFlags, changeTimes(time.Second)},
 	{unix.SYS_UTIMES, byPath, noFlags, changeTimes(time.Microsecond)},
-	{unix.SYS_FUTIMESAT, byFolder, noFlags, changeTimes(time.Microsecond)},
+	{unix.SYS_FUTIMESAT, byFolderAndPath, noFlags, changeTimes(time.Microsecond)},
 }
 
 // openCalls has the calls that open a file, with the index of their flags.

@@ -12,9 +12,9 @@ import (
 
 // Versions of Landlock.
 const (
-	leastLandlock    = 2 // permits moves between folders
-	truncateLandlock = 3
-	signalLandlock   = 6
+	minLandlock      = 2 // the first one that can permit moves between folders
+	truncateLandlock = 3 // the first one that governs truncation
+	signalLandlock   = 6 // the first one that governs signals
 )
 
 // signalCalls has the calls that choose the receiver of a signal, with the index of that argument.
@@ -27,26 +27,29 @@ var signalCalls = map[uint32]int{
 func (f *filter) askForSignals(group uint32) {
 	f.answerIf(fail(unix.EPERM), unix.SYS_SETPGID, arg(1).is(group))
 	f.answerIf(allow, unix.SYS_KILL, arg(0).is(0)) // the caller's own group
+	// F_SETOWN chooses the process that gets the SIGIO of a descriptor. 0 chooses none.
 	f.answerIf(allow, unix.SYS_FCNTL, arg(1).is(unix.F_SETOWN), arg(2).is(0))
 	f.answerIf(ask, unix.SYS_FCNTL, arg(1).is(unix.F_SETOWN))
 	f.answer(ask, unix.SYS_KILL, unix.SYS_TKILL, unix.SYS_TGKILL, unix.SYS_RT_SIGQUEUEINFO, unix.SYS_RT_TGSIGQUEUEINFO)
 	// These name the receiver in a way that the caller could change after the check.
-	const fioSetOwn = 0x8901
+	const fioSetOwn = 0x8901 // FIOSETOWN
 	f.answerIf(fail(unix.EPERM), unix.SYS_FCNTL, arg(1).is(unix.F_SETOWN_EX))
 	f.answerIf(fail(unix.EPERM), unix.SYS_IOCTL, arg(1).is(fioSetOwn, unix.SIOCSPGRP))
 	f.answer(fail(unix.ENOSYS), unix.SYS_PIDFD_SEND_SIGNAL)
 }
 
 // truncation lets the broker truncate files by their paths.
-var truncation = change{unix.SYS_TRUNCATE, byPath, noFlags, func(t target, args []uint64) error {
+var truncation = fileChange{call: unix.SYS_TRUNCATE, naming: byPath, flagsArg: noFlags, apply: func(t target, args []uint64) error {
 	return unix.Truncate(t.path, int64(args[0]))
 }}
 
-// guardTruncation prevents that a process truncates a file which it cannot open for writing.
+// guardTruncation keeps a process from truncating a file that it cannot open for writing.
 func (f *filter) guardTruncation() {
 	// O_TRUNC truncates a file even if the call does not open it for writing.
-	for call, flags := range openCalls {
-		f.answerIf(fail(unix.EACCES), call, arg(flags).masked(unix.O_TRUNC|unix.O_ACCMODE).is(unix.O_TRUNC|unix.O_RDONLY, unix.O_TRUNC|unix.O_ACCMODE))
+	const neitherReadNorWrite = unix.O_ACCMODE // a special access mode of Linux
+	for call, flagsArg := range openCalls {
+		flags := arg(flagsArg).masked(unix.O_TRUNC | unix.O_ACCMODE)
+		f.answerIf(fail(unix.EACCES), call, flags.is(unix.O_TRUNC|unix.O_RDONLY, unix.O_TRUNC|neitherReadNorWrite))
 	}
 	f.answer(fail(unix.ENOSYS), unix.SYS_OPENAT2) // a filter cannot read its flags
 	f.answer(ask, truncation.call)

@@ -17,7 +17,7 @@ func init() { role.TakeOver(Role, launch) }
 // descriptor on which the worker's confine.Broker receives system calls (the listener), and then
 // with a fault or, if the program runs, by closing the link.
 func launch(fd int) {
-	syscall.CloseOnExec(fd)
+	syscall.CloseOnExec(fd) // so that a successful exec closes the link
 	l := link(fd)
 	order, err := readOrder(l)
 	if err != nil {
@@ -34,7 +34,7 @@ func launch(fd int) {
 		return
 	}
 	err = role.WhileBusy(func() error { return syscall.Exec(order.Executable, order.Args, order.Env) })
-	errno, _ := errors.AsType[syscall.Errno](err)
+	errno, _ := errors.AsType[syscall.Errno](err) // Exec returns only after an error
 	_ = l.send(Answer{Start: errno})
 }
 
@@ -73,6 +73,7 @@ func (l link) Read(b []byte) (int, error) {
 	for {
 		switch n, err := syscall.Read(int(l), b); {
 		case errors.Is(err, syscall.EINTR):
+			continue
 		case err != nil:
 			return 0, err
 		case n == 0:
@@ -91,10 +92,12 @@ func (l link) send(a Answer, descriptors ...int) error {
 	for unsent := a.encode(); len(unsent) > 0; {
 		switch n, err := syscall.SendmsgN(int(l), unsent, rights, nil, syscall.MSG_NOSIGNAL); {
 		case errors.Is(err, syscall.EINTR):
+			continue
 		case err != nil:
 			return err
 		default:
-			unsent, rights = unsent[n:], nil
+			unsent = unsent[n:]
+			rights = nil // the descriptors go with the first bytes only
 		}
 	}
 	return nil

@@ -37,15 +37,15 @@ type Limit struct {
 }
 
 // Within returns the limits for a process, as far as its present hard limit permits them.
-func (l Limit) Within(present uint64) (soft, hard uint64) {
-	soft = present
+func (l Limit) Within(presentHard uint64) (soft, hard uint64) {
+	soft = presentHard
 	if l.Value > 0 {
-		soft = min(uint64(l.Value), present)
+		soft = min(uint64(l.Value), presentHard)
 	}
 	if l.Final {
 		return soft, soft
 	}
-	return soft, present
+	return soft, presentHard
 }
 
 // Answer is a message of a launcher. The zero value means success.
@@ -65,14 +65,20 @@ func (o Order) Encode() []byte {
 	b = wire.AppendUint(b, o.Plan.Denied.Network)
 	b = wire.AppendUint(b, o.Plan.Denied.Scopes)
 	b = appendList(b, o.Plan.Paths, func(b []byte, p restrict.Path) []byte {
-		return append(wire.AppendUint(wire.AppendString(b, p.Name), p.Access), byte(p.Kind))
+		b = wire.AppendString(b, p.Name)
+		b = wire.AppendUint(b, p.Access)
+		return append(b, byte(p.Kind))
 	})
 	b = appendList(b, o.Plan.Filter, func(b []byte, f syscall.SockFilter) []byte {
-		return wire.AppendUint(append(wire.AppendUint(b, uint64(f.Code)), f.Jt, f.Jf), uint64(f.K))
+		b = wire.AppendUint(b, uint64(f.Code))
+		b = append(b, f.Jt, f.Jf)
+		return wire.AppendUint(b, uint64(f.K))
 	})
 	b = wire.AppendBool(b, o.Plain)
 	b = appendList(b, o.Limits, func(b []byte, l Limit) []byte {
-		return wire.AppendBool(wire.AppendInt(wire.AppendInt(b, int64(l.Resource)), l.Value), l.Final)
+		b = wire.AppendInt(b, int64(l.Resource))
+		b = wire.AppendInt(b, l.Value)
+		return wire.AppendBool(b, l.Final)
 	})
 	return withSize(b)
 }

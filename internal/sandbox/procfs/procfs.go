@@ -31,7 +31,7 @@ func Read(path string) []byte {
 // open returns the descriptor of a file, or -1 and an error.
 func open(path string) (int, error) { return unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0) }
 
-// usualBytes is enough for a status, unless its user has very many groups.
+// usualBytes is enough for /proc/PID/status, unless the user has very many groups.
 const usualBytes = 2 << 10
 
 // readAll returns the content of a file from a single read, so that its figures belong together.
@@ -64,17 +64,20 @@ func Numbers(folder string) (numbers []int) {
 // Stat returns the parent of a process, and the processor time of it and of the children that it
 // has reaped.
 func Stat(pid int) (parent int, cpu time.Duration) {
-	const tick = 10 * time.Millisecond
+	const (
+		tick = 10 * time.Millisecond // the unit of the times
+		// The fields are counted after the name. The four times are the user and system time of the
+		// process, and those of its reaped children.
+		parentField, timesStart, timesEnd = 1, 11, 15
+	)
 	b := Read(Path(pid, "stat"))
-	words := strings.Fields(string(b[bytes.LastIndexByte(b, ')')+1:])) // the name can contain anything
-	if len(words) < 15 {
+	fields := strings.Fields(string(b[bytes.LastIndexByte(b, ')')+1:])) // the name in parentheses can contain anything
+	if len(fields) < timesEnd {
 		return 0, 0
 	}
-	// Word 1 is the parent. Words 11 to 14 are the user and system time of the process, and of its
-	// reaped children.
-	parent, _ = strconv.Atoi(words[1])
-	for _, word := range words[11:15] {
-		n, _ := strconv.ParseInt(word, 10, 64)
+	parent, _ = strconv.Atoi(fields[parentField])
+	for _, field := range fields[timesStart:timesEnd] {
+		n, _ := strconv.ParseInt(field, 10, 64)
 		cpu += time.Duration(n) * tick
 	}
 	return parent, cpu

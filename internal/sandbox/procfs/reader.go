@@ -15,8 +15,8 @@ import (
 type Reader struct {
 	mu     sync.Mutex
 	pid    int // 0 after Close, because another process can get the ID
-	statm  int // descriptor of that file, or -1
-	status int // likewise; only KeepStatus opens it
+	statm  int // descriptor of /proc/PID/statm, or -1
+	status int // descriptor of /proc/PID/status, or -1; only KeepStatus opens it
 	buf    [usualBytes]byte
 }
 
@@ -36,8 +36,8 @@ func (r *Reader) KeepStatus() (err error) {
 	return err
 }
 
-// lock takes the lock and returns true, unless the reader is nil or closed.
-func (r *Reader) lock() bool {
+// lockIfOpen takes the lock and returns true, unless the reader is nil or closed.
+func (r *Reader) lockIfOpen() bool {
 	if r == nil {
 		return false
 	}
@@ -52,19 +52,25 @@ func (r *Reader) lock() bool {
 // Size returns Status.Resident and Status.Mapped. It is several times faster than Status.
 func (r *Reader) Size() (resident, mapped int64) {
 	sizes := r.sizes()
-	return sizes[1], sizes[5]
+	return sizes[statmResident], sizes[statmData]
 }
 
 // Shares divides Status.Resident into the memory that only the child has, and the pages of files.
 func (r *Reader) Shares() (private, files int64) {
 	sizes := r.sizes()
-	return sizes[1] - sizes[2], sizes[2]
+	return sizes[statmResident] - sizes[statmShared], sizes[statmShared]
 }
 
-// sizes returns these fields of statm in bytes: all, resident, shared, code, 0, data with the
-// stack.
-func (r *Reader) sizes() (sizes [6]int64) {
-	if !r.lock() {
+// Positions of fields in statm.
+const (
+	statmResident = 1
+	statmShared   = 2
+	statmData     = 5 // includes the stack
+)
+
+// sizes returns the fields of statm up to statmData, in bytes.
+func (r *Reader) sizes() (sizes [statmData + 1]int64) {
+	if !r.lockIfOpen() {
 		return sizes
 	}
 	defer r.mu.Unlock()
@@ -78,7 +84,7 @@ func (r *Reader) sizes() (sizes [6]int64) {
 
 // Status returns the present status of the child.
 func (r *Reader) Status() Status {
-	if !r.lock() {
+	if !r.lockIfOpen() {
 		return Status{}
 	}
 	defer r.mu.Unlock()
@@ -95,7 +101,7 @@ func (r *Reader) Status() Status {
 // CPU returns the processor time of the child's whole life. The kernel may not have added the last
 // milliseconds of a thread that still runs.
 func (r *Reader) CPU() time.Duration {
-	if !r.lock() {
+	if !r.lockIfOpen() {
 		return 0
 	}
 	defer r.mu.Unlock()
@@ -104,7 +110,7 @@ func (r *Reader) CPU() time.Duration {
 
 // Sleeps reports whether no thread of the child runs, or waits for a processor or a disk.
 func (r *Reader) Sleeps() bool {
-	if !r.lock() {
+	if !r.lockIfOpen() {
 		return false
 	}
 	pid := r.pid
@@ -112,17 +118,19 @@ func (r *Reader) Sleeps() bool {
 	before := r.CPU()
 	for _, thread := range Numbers(Path(pid, "task")) {
 		stat := Read(Path(pid, "task/"+strconv.Itoa(thread)+"/stat"))
-		state := stat[bytes.LastIndexByte(stat, ')')+1:] // the name can contain anything
+		// The state follows the name, which can contain anything. S means sleeping.
+		state := stat[bytes.LastIndexByte(stat, ')')+1:]
 		if !bytes.HasPrefix(state, []byte(" S")) {
 			return false
 		}
 	}
-	return before > 0 && r.CPU() == before // otherwise the work may have passed to a thread that the loop had seen
+	// If the child has run meanwhile, a thread may have woken after the loop had seen it sleep.
+	return before > 0 && r.CPU() == before
 }
 
 // ResetPeak lowers Status.Peak to Status.Resident. It reports whether the system permits that.
 func (r *Reader) ResetPeak() bool {
-	if !r.lock() {
+	if !r.lockIfOpen() {
 		return false
 	}
 	defer r.mu.Unlock()
@@ -132,7 +140,7 @@ func (r *Reader) ResetPeak() bool {
 
 // Close releases the reader. Further calls have no effect.
 func (r *Reader) Close() {
-	if !r.lock() {
+	if !r.lockIfOpen() {
 		return
 	}
 	defer r.mu.Unlock()

@@ -13,7 +13,7 @@ type Status struct {
 	Held     int64 // in RAM or swap, without files that the kernel can read again
 	Mapped   int64 // the part of its address space that counts towards RLIMIT_DATA, and its stack
 	Threads  int64
-	// These have bit n-1 for signal n.
+	// These are sets of signals, with bit n-1 for signal n.
 	Pending uint64 // sent to the process, and not handled yet. A signal that has killed it remains
 	Caught  uint64 // have a handler; all bits are set if the system does not show handlers
 }
@@ -101,8 +101,8 @@ func number(value []byte) (n int64) {
 	return n
 }
 
-// Inheritance is the peak of this process at the start of a child. The kernel includes it in the
-// peak that it reports at the end of the child.
+// Inheritance is the peak memory of this process at the start of a child. The kernel includes it in
+// the peak that it reports at the end of the child.
 type Inheritance int64
 
 // Inherited returns the inheritance of a child that has just started. It opens no file, so a

@@ -18,8 +18,8 @@ const (
 
 	workingFolder     = -100     // AT_FDCWD
 	openPath          = 0x200000 // O_PATH
-	resolveNoSymlinks = 4
-	rulePathBeneath   = 1
+	resolveNoSymlinks = 4        // RESOLVE_NO_SYMLINKS
+	rulePathBeneath   = 1        // LANDLOCK_RULE_PATH_BENEATH
 
 	// fileRights are the rights that apply to a single file: execute, write, read, truncate and
 	// ioctl.
@@ -100,9 +100,11 @@ func (r *Ruleset) AllowOpen(fd int, access uint64) error {
 func OpenReal(path string, flags int) (int, error) {
 	flags |= openPath | syscall.O_CLOEXEC
 	fd, err := openWithoutLinks(path, flags)
-	if !errors.Is(err, syscall.ENOSYS) { // the setting RestrictSUIDSGID of systemd forbids openat2
+	if !errors.Is(err, syscall.ENOSYS) {
 		return fd, err
 	}
+	// The setting RestrictSUIDSGID of systemd forbids openat2. So follow the links, and check
+	// afterwards that there were none.
 	if fd, err = syscall.Open(path, flags, 0); err != nil {
 		return 0, err
 	}

@@ -11,7 +11,7 @@ import (
 // Plan is the confinement of one program.
 type Plan struct {
 	Denied Rights
-	Paths  []Path // the exceptions
+	Paths  []Path // the exceptions from Denied
 	Filter []syscall.SockFilter
 }
 
@@ -28,10 +28,10 @@ type PathKind byte
 // The kinds of paths. The rule for a file lasts only while somebody keeps the file open: an
 // automounter could remove its file system, and 9p could replace its inode.
 const (
-	Required   PathKind = iota
-	Optional            // systems have different ones
-	Executable          // it stays open until the program runs
-	Lasting             // it is a real path, and the program inherits a descriptor that names it
+	Required   PathKind = iota // the path must exist
+	Optional                   // the path may be missing, because systems differ
+	Executable                 // the file stays open until the program runs
+	Lasting                    // the path has no links, and stays open because the program inherits a descriptor
 )
 
 // Enter confines the calling thread, which must then replace this process with the executable. It
@@ -62,13 +62,15 @@ func (r *Ruleset) allowPath(path Path) error {
 	case Lasting:
 		return r.allowLasting(path)
 	case Executable:
-		_, _ = syscall.Open(path.Name, openPath|syscall.O_CLOEXEC, 0) // AllowAll reports an error
+		// The descriptor stays open until the exec closes it. AllowAll below reports any error.
+		_, _ = syscall.Open(path.Name, openPath|syscall.O_CLOEXEC, 0)
 	}
 	return r.AllowAll(path.Access, path.Name)
 }
 
+// allowLasting permits a path, and leaves a descriptor of it open for the program.
 func (r *Ruleset) allowLasting(path Path) error {
-	fd, err := OpenReal(path.Name, syscall.O_DIRECTORY)
+	fd, err := OpenReal(path.Name, syscall.O_DIRECTORY) // the flag triggers an automounter
 	if errors.Is(err, syscall.ENOTDIR) {
 		fd, err = OpenReal(path.Name, 0)
 	}

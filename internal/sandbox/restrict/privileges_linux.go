@@ -12,12 +12,12 @@ import (
 
 // Constants of Linux that package syscall lacks.
 const (
-	setNoNewPrivileges = 38
-	capabilityVersion  = 0x20080522
+	setNoNewPrivileges = 38         // PR_SET_NO_NEW_PRIVS
+	capabilityVersion  = 0x20080522 // _LINUX_CAPABILITY_VERSION_3
 
-	setModeFilter    = 1
-	newListener      = 1 << 3
-	waitKillableRecv = 1 << 5
+	setModeFilter    = 1      // SECCOMP_SET_MODE_FILTER
+	newListener      = 1 << 3 // SECCOMP_FILTER_FLAG_NEW_LISTENER
+	waitKillableRecv = 1 << 5 // SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV
 )
 
 // sysSeccomp returns the number of the call seccomp.
@@ -25,23 +25,23 @@ func sysSeccomp() uintptr {
 	if runtime.GOARCH == "arm64" {
 		return 277
 	}
-	return 317
+	return 317 // amd64
 }
 
 // capabilities has the effective, permitted and inheritable capabilities, in two halves.
 type capabilities [2][3]uint32
 
-// exchange calls capget or capset for the calling thread.
-func (c *capabilities) exchange(call uintptr) syscall.Errno {
-	header := [2]uint32{capabilityVersion}
+// getOrSet makes the call capget or capset for the calling thread.
+func (c *capabilities) getOrSet(call uintptr) syscall.Errno {
+	header := [2]uint32{capabilityVersion} // the second word is a thread ID, and 0 means the caller
 	_, _, errno := syscall.RawSyscall(call, uintptr(unsafe.Pointer(&header)), uintptr(unsafe.Pointer(c)), 0)
 	return errno
 }
 
-// HasCapabilities reports whether the calling thread may have a capability.
+// HasCapabilities reports whether the calling thread has a capability, or true after an error.
 func HasCapabilities() bool {
 	var held capabilities
-	return held.exchange(syscall.SYS_CAPGET) != 0 || held != capabilities{}
+	return held.getOrSet(syscall.SYS_CAPGET) != 0 || held != capabilities{}
 }
 
 // EnterUnprivileged takes all capabilities from the calling thread, and applies the rules. With
@@ -53,7 +53,7 @@ func (r *Ruleset) EnterUnprivileged() error {
 	// farm's systemd units forbid capset, and give no capabilities. So call it only if necessary.
 	if HasCapabilities() {
 		// Setting the zero value drops all capabilities.
-		if errno := new(capabilities).exchange(syscall.SYS_CAPSET); errno != 0 {
+		if errno := new(capabilities).getOrSet(syscall.SYS_CAPSET); errno != 0 {
 			return fmt.Errorf("the kernel refuses to drop the capabilities: %w", errno)
 		}
 	}

@@ -1,5 +1,6 @@
 // Package codecs has the compressions and the encodings of text, whose libraries are large.
-// Package scan gets them from its caller, because programs that use farm/tasks link it.
+// Programs that use farm/tasks link package scan, and must stay small. So scan does not import this
+// package, and gets the codecs from its caller.
 package codecs
 
 import (

@@ -24,62 +24,66 @@ func expandBraces(pattern string) ([]string, error) {
 	}
 	for i := 0; i < len(pattern); i++ {
 		if pattern[i] == '\\' {
-			i++
+			i++ // skip the escaped character
 			continue
 		}
 		if pattern[i] != '{' {
 			continue
 		}
-		items, n, err := parseBraces(pattern[i:])
+		items, length, err := parseBraces(pattern[i:])
 		if err != nil {
 			return nil, err
 		}
-		if items == nil {
+		if items == nil { // the brace is an ordinary character
 			continue
 		}
-		ends, err := expandBraces(pattern[i+n:])
+		// Combine each item of these first braces with each expansion of the rest.
+		suffixes, err := expandBraces(pattern[i+length:])
 		if err != nil {
 			return nil, err
 		}
-		if len(items)*len(ends) > MaxAlternatives {
+		if len(items)*len(suffixes) > MaxAlternatives {
 			return nil, errTooMany
 		}
-		var out []string
+		var patterns []string
 		for _, item := range items {
-			for _, end := range ends {
-				out = append(out, pattern[:i]+item+end)
+			for _, suffix := range suffixes {
+				patterns = append(patterns, pattern[:i]+item+suffix)
 			}
 		}
-		return out, nil
+		return patterns, nil
 	}
 	return []string{pattern}, nil
 }
 
 // parseBraces returns the alternatives of the braces at the beginning of s, and their length in s.
 // It returns none if the braces are ordinary characters.
-func parseBraces(s string) (items []string, n int, err error) {
-	var choices []string
-	depth, from := 0, 1
-	for ; n < len(s) && (n == 0 || depth > 0); n++ {
-		switch c := s[n]; {
+func parseBraces(s string) (items []string, length int, err error) {
+	var choices []string // the texts between the commas of the outermost braces
+	choiceStart := len("{")
+	depth := 1
+	for length = len("{"); length < len(s) && depth > 0; length++ {
+		switch c := s[length]; {
 		case c == '\\':
-			n++
+			length++
 		case c == '{':
 			depth++
 		case c == '}':
 			depth--
 		case c == ',' && depth == 1:
-			choices, from = append(choices, s[from:n]), n+1
+			choices = append(choices, s[choiceStart:length])
+			choiceStart = length + 1
 		}
 	}
-	if depth > 0 {
+	if depth > 0 { // the brace is never closed
 		return nil, 0, nil
 	}
-	if choices == nil {
-		items, err = sequence(s[1 : n-1])
-		return items, n, err
+	lastChoice := s[choiceStart : length-len("}")]
+	if choices == nil { // without a comma, the braces can only have a range
+		items, err = sequence(lastChoice)
+		return items, length, err
 	}
-	for _, choice := range append(choices, s[from:n-1]) {
+	for _, choice := range append(choices, lastChoice) {
 		inner, err := expandBraces(choice)
 		if err != nil {
 			return nil, 0, err
@@ -89,7 +93,7 @@ func parseBraces(s string) (items []string, n int, err error) {
 			return nil, 0, errTooMany
 		}
 	}
-	return items, n, nil
+	return items, length, nil
 }
 
 var (
@@ -107,26 +111,28 @@ func sequence(s string) (items []string, err error) {
 	if m == nil {
 		return nil, nil
 	}
-	// m[1] and m[2] are the ends of a range of numbers, m[3] and m[4] the ends of a range of
-	// letters, and m[5] is the step.
-	number := func(text string) int64 {
+	firstNumber, lastNumber, firstLetter, lastLetter, stepText := m[1], m[2], m[3], m[4], m[5]
+	parse := func(text string) int64 {
 		n, _ := strconv.ParseInt(text, 10, 64) // a missing number is 0
 		return n
 	}
-	from, to, step, format := number(m[1]), number(m[2]), max(number(m[5]), 1), "%d"
-	if m[3] != "" {
-		from, to, format = int64(m[3][0]), int64(m[4][0]), "%c"
-	} else if leadingZero.MatchString(m[1]) || leadingZero.MatchString(m[2]) {
-		format = fmt.Sprintf("%%0%dd", max(len(m[1]), len(m[2])))
+	from, to := parse(firstNumber), parse(lastNumber)
+	step := max(parse(stepText), 1)
+	format := "%d"
+	if firstLetter != "" {
+		from, to = int64(firstLetter[0]), int64(lastLetter[0])
+		format = "%c"
+	} else if leadingZero.MatchString(firstNumber) || leadingZero.MatchString(lastNumber) {
+		format = fmt.Sprintf("%%0%dd", max(len(firstNumber), len(lastNumber))) // such as %03d
 	}
 	if to < from {
 		step = -step
 	}
-	last := (to - from) / step
-	if last >= MaxAlternatives {
+	steps := (to - from) / step
+	if steps >= MaxAlternatives {
 		return nil, errTooMany
 	}
-	for i := range last + 1 {
+	for i := range steps + 1 {
 		items = append(items, fmt.Sprintf(format, from+i*step))
 	}
 	return items, nil

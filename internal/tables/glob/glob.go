@@ -48,29 +48,33 @@ func Expand(pattern string, skipped func(error)) ([]string, error) {
 	return out, nil
 }
 
-// search returns the sorted paths for a pattern without braces.
+// search returns the sorted paths for a pattern without braces. It extends the paths by one part of
+// the pattern at a time. Until the last part, each path is empty or ends in a slash.
 func search(pattern string, skipped func(error)) []string {
 	parts := strings.Split(pattern, "/")
 	parts = slices.CompactFunc(parts, func(a, b string) bool { return a == "**" && b == "**" })
-	paths, anyWild := []string{""}, false // until the last part, each path is empty or ends in a slash
-	for i, part := range parts {
-		last := i == len(parts)-1
-		name := parsePart(part)
-		anyWild = anyWild || name.wild
+	paths := []string{""}
+	hasWildcard := false
+	for i, text := range parts {
+		isLast := i == len(parts)-1
+		parsed := parsePart(text)
+		hasWildcard = hasWildcard || parsed.wild
 		var next []string
 		for _, dir := range paths {
 			switch {
-			case part == "**" && last:
+			case text == "**" && isLast: // everything below dir
 				next = descend(next, dir, func(fs.DirEntry) bool { return true }, "", skipped)
-			case part == "**": // bash looks into linked folders, unless the pattern begins with **
-				links := func(e fs.DirEntry) bool { return e.IsDir() || i > 0 && e.Type()&fs.ModeSymlink != 0 }
-				next = descend(append(next, dir), dir, links, "/", skipped)
-			case !name.wild:
-				next = append(next, dir+name.text+slashUnless(last))
+			case text == "**": // dir and the folders below it
+				// bash looks into linked folders, unless the pattern begins with **.
+				mayBeFolder := func(e fs.DirEntry) bool { return e.IsDir() || (i > 0 && e.Type()&fs.ModeSymlink != 0) }
+				next = append(next, dir)
+				next = descend(next, dir, mayBeFolder, "/", skipped)
+			case !parsed.wild:
+				next = append(next, dir+parsed.text+slashUnless(isLast))
 			default:
 				for _, e := range list(dir, skipped) {
-					if name.matches(e.Name()) {
-						next = append(next, dir+e.Name()+slashUnless(last))
+					if parsed.matches(e.Name()) {
+						next = append(next, dir+e.Name()+slashUnless(isLast))
 					}
 				}
 			}
@@ -81,10 +85,10 @@ func search(pattern string, skipped func(error)) []string {
 	// A pattern with wildcards selects only paths that exist.
 	return slices.DeleteFunc(paths, func(path string) bool {
 		_, err := os.Lstat(path)
-		if anyWild && err != nil && !isAbsent(err) {
+		if hasWildcard && err != nil && !isAbsent(err) {
 			skipped(err)
 		}
-		return anyWild && err != nil
+		return hasWildcard && err != nil
 	})
 }
 
@@ -114,7 +118,7 @@ func descend(paths []string, dir string, wanted func(fs.DirEntry) bool, suffix s
 
 // list returns the entries of a folder, or none if dir is not a folder.
 func list(dir string, skipped func(error)) []fs.DirEntry {
-	entries, err := os.ReadDir(dir + ".")
+	entries, err := os.ReadDir(dir + ".") // dir is empty or ends in a slash
 	if err != nil && !isAbsent(err) {
 		skipped(err)
 	}
@@ -127,33 +131,35 @@ func isAbsent(err error) bool {
 
 // part is the text between two slashes of a pattern.
 type part struct {
-	wild    bool
+	wild    bool   // it has a wildcard or a set of characters
 	text    string // without escapes
 	pattern string // in the notation of doublestar
 }
 
 // matches reports whether a name fits. A hidden name needs a dot in the pattern.
 func (p *part) matches(name string) bool {
-	return (name[0] != '.' || strings.HasPrefix(p.text, ".")) && doublestar.MatchUnvalidated(p.pattern, name)
+	isVisible := name[0] != '.' || strings.HasPrefix(p.text, ".")
+	return isVisible && doublestar.MatchUnvalidated(p.pattern, name)
 }
 
+// parsePart translates a part from the notation of bash to that of doublestar.
 func parsePart(s string) (p part) {
 	var text, pattern strings.Builder
 	for i := 0; i < len(s); i++ {
 		c := s[i]
-		set, n := parseSet(s[i:])
+		set, setLength := parseSet(s[i:])
 		switch {
-		case n > 0:
+		case setLength > 0:
 			p.wild = true
 			pattern.WriteString(set)
-			i += n - 1
+			i += setLength - 1
 		case c == '*' || c == '?':
 			p.wild = true
 			pattern.WriteByte(c)
-			for c == '*' && strings.HasPrefix(s[i+1:], "*") {
+			for c == '*' && strings.HasPrefix(s[i+1:], "*") { // within a part, ** means the same as *
 				i++
 			}
-		default:
+		default: // an ordinary character, which doublestar may need escaped
 			if c == '\\' && i+1 < len(s) {
 				i++
 				c = s[i]
@@ -171,7 +177,7 @@ func parsePart(s string) (p part) {
 
 // parseSet translates the set of characters at the beginning of s, such as [!a-c[:digit:]]. It
 // also returns its length in s, which is 0 if s does not begin with a set.
-func parseSet(s string) (string, int) {
+func parseSet(s string) (set string, length int) {
 	if s[0] != '[' {
 		return "", 0
 	}
@@ -184,11 +190,11 @@ func parseSet(s string) (string, int) {
 	}
 	out.WriteByte('/') // no name has it, but it keeps the set from being empty
 	for first := true; rest != ""; first = false {
-		if rest[0] == ']' && !first {
+		if rest[0] == ']' && !first { // a leading ] is an ordinary character
 			return out.String() + "]", len(s) - len(rest) + 1
 		}
 		if name, after, ok := strings.Cut(rest, ":]"); ok && strings.HasPrefix(name, "[:") {
-			writeClass(&out, classes[name[2:]])
+			writeClass(&out, classes[name[len("[:"):]])
 			rest = after
 			continue
 		}
@@ -200,7 +206,7 @@ func parseSet(s string) (string, int) {
 		}
 		writeRange(&out, from, to)
 	}
-	return "", 0
+	return "", 0 // the set is never closed
 }
 
 // cutRune splits s after its first character, which may be escaped.
@@ -219,11 +225,11 @@ func writeRange(out *strings.Builder, from, to rune) {
 }
 
 // writeClass writes the ranges of a class. An unknown class is nil and has none.
-func writeClass(out *strings.Builder, has func(rune) bool) {
+func writeClass(out *strings.Builder, contains func(rune) bool) {
 	const end = 0x40000 // later planes have no letters, digits or signs
-	for r := rune(1); has != nil && r < end; r++ {
+	for r := rune(1); contains != nil && r < end; r++ {
 		from := r
-		for has(r) {
+		for contains(r) {
 			r++
 		}
 		writeRange(out, from, r-1)
@@ -238,7 +244,7 @@ var classes = map[string]func(rune) bool{
 	"digit":  isDigit,
 	"alnum":  func(r rune) bool { return unicode.IsLetter(r) || isDigit(r) },
 	"word":   func(r rune) bool { return unicode.IsLetter(r) || isDigit(r) || r == '_' },
-	"xdigit": func(r rune) bool { return isDigit(r) || r >= 'a' && r <= 'f' || r >= 'A' && r <= 'F' },
+	"xdigit": func(r rune) bool { return isDigit(r) || (r >= 'a' && r <= 'f') || (r >= 'A' && r <= 'F') },
 	"upper":  unicode.IsUpper,
 	"lower":  unicode.IsLower,
 	"space":  unicode.IsSpace,

@@ -15,7 +15,8 @@ import (
 	"farm/internal/tables/records"
 )
 
-// Axis is a name with its values.
+// Axis is a name with its values, such as seed=1..100. It stores a range as one span, and computes
+// its values on demand.
 type Axis struct {
 	Name string
 
@@ -37,6 +38,7 @@ type span struct {
 // maxDigits is the largest number of digits before and after the point of a number in a range.
 const maxDigits = 40
 
+// decimal matches a number of a range. Its groups are the sign, the whole part and the fraction.
 var decimal = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(fmt.Sprintf(`^([-+]?)([0-9]{1,%d})(?:\.([0-9]{1,%[1]d}))?$`, maxDigits))
 })
@@ -92,7 +94,8 @@ func cutValue(list string) (value string, quoted bool, rest string, err error) {
 	rest, quoted = strings.CutPrefix(strings.TrimSpace(list), `"`)
 	if !quoted {
 		value, _, _ = strings.Cut(list, ",")
-		rest, value = list[len(value):], strings.TrimSpace(value)
+		rest = list[len(value):]
+		value = strings.TrimSpace(value)
 		if value == "" {
 			err = errors.New(`has an empty value; write "" for an empty text`)
 		}
@@ -104,9 +107,10 @@ func cutValue(list string) (value string, quoted bool, rest string, err error) {
 		if !closed {
 			return "", true, "", errors.New("has a quotation mark that is never closed")
 		}
-		// A second quotation mark makes a doubled one, which is a part of the text.
-		rest, closed = strings.CutPrefix(after, `"`)
-		if !closed {
+		// A doubled quotation mark is a part of the text.
+		var isDoubled bool
+		rest, isDoubled = strings.CutPrefix(after, `"`)
+		if !isDoubled {
 			break
 		}
 		value += `"`
@@ -120,8 +124,9 @@ func cutValue(list string) (value string, quoted bool, rest string, err error) {
 
 // isRange reports whether a value is meant as a range. Paths such as ../data are not.
 func isRange(value string) bool {
-	before, _, dots := strings.Cut(value, "..")
-	return dots && (decimal().MatchString(before) || !strings.Contains(value, "/") && value != "..")
+	before, _, hasDots := strings.Cut(value, "..")
+	looksLikePath := strings.Contains(value, "/") || value == ".."
+	return hasDots && (decimal().MatchString(before) || !looksLikePath)
 }
 
 // dashRange matches a range as Slurm and people write it, such as 1-10, 0-20:5, 1-100%4 or 0.1-0.5.
@@ -136,19 +141,19 @@ func (a *Axis) refuseDashRange(value string) error {
 	if m == nil {
 		return nil
 	}
-	first, _ := strconv.ParseFloat(m[1], 64) // the pattern has only numbers
-	last, _ := strconv.ParseFloat(m[2], 64)
-	hasFraction := strings.Contains(m[2], ".")
-	isMonth := len(m[1]) == len("01") && m[1][0] == '0' && len(m[2]) == len("2024")
-	isVersion := strings.Contains(m[1], ".") && !hasFraction && first >= 1
-	if first >= last || isMonth || isVersion {
+	firstText, lastText, step := m[1], m[2], m[3]
+	first, _ := strconv.ParseFloat(firstText, 64) // the pattern has only numbers
+	last, _ := strconv.ParseFloat(lastText, 64)
+	firstHasPoint, lastHasPoint := strings.Contains(firstText, "."), strings.Contains(lastText, ".")
+	isMonthAndYear := len(firstText) == len("01") && firstText[0] == '0' && len(lastText) == len("2024")
+	isVersion := firstHasPoint && !lastHasPoint && first >= 1
+	if first >= last || isMonthAndYear || isVersion { // a month such as 2024-01 has first > last
 		return nil
 	}
-	step := m[3]
-	if step == "" && strings.Contains(m[1]+m[2], ".") {
-		step = "STEP"
+	if step == "" && (firstHasPoint || lastHasPoint) {
+		step = "STEP" // a range of fractions needs one
 	}
-	meant := strings.TrimSuffix(m[1]+".."+m[2]+".."+step, "..")
+	meant := strings.TrimSuffix(firstText+".."+lastText+".."+step, "..")
 	return fmt.Errorf(`has %s, which is no range: write %s for the range, or '%s="%[1]s"' for the text`, value, meant, a.Name)
 }
 
@@ -163,13 +168,14 @@ func kindOf(value string) records.CellKind {
 	return records.TextCell
 }
 
-// add appends a span of n values. The axis keeps a kind only if all its values have it.
+// add appends a span of n values. An axis with values of different kinds has the kind text.
 func (a *Axis) add(s span, n int64, kind records.CellKind) {
 	if len(a.spans) > 0 && kind != a.kind {
 		kind = records.TextCell
 	}
 	s.end = a.Len() + n
-	a.spans, a.kind = append(a.spans, s), kind
+	a.spans = append(a.spans, s)
+	a.kind = kind
 }
 
 // numeral is a number of a range as the user wrote it: -01.50 is "-", "01" and "50".
@@ -202,13 +208,15 @@ func (a *Axis) addRange(text string) error {
 	} else if first.fraction != "" || last.fraction != "" {
 		return fmt.Errorf("has the range %s, which needs a step: write %[1]s..STEP", text)
 	}
+	// Count the steps. The scale maxDigits makes each of the numbers an integer.
 	distance := new(big.Int).Sub(last.scaled(maxDigits), first.scaled(maxDigits))
 	stride := step.scaled(maxDigits)
 	if stride.Sign() == 0 || (stride.Sign() < 0 && distance.Sign() > 0) {
 		return fmt.Errorf("has the range %s, whose step never reaches its end; the form is FIRST..LAST..STEP", text)
 	}
 	steps := new(big.Int).Quo(distance, stride)
-	if steps.Abs(steps).Cmp(big.NewInt(MaxInputs-a.Len())) >= 0 {
+	steps.Abs(steps)
+	if steps.Cmp(big.NewInt(MaxInputs-a.Len())) >= 0 {
 		return fmt.Errorf("has more than %d values, the limit of a grid", MaxInputs)
 	}
 	if steps.Sign() == 0 && distance.Sign() != 0 {
@@ -219,13 +227,14 @@ func (a *Axis) addRange(text string) error {
 
 	s := span{places: max(len(first.fraction), len(step.fraction))}
 	s.first, s.step = first.scaled(s.places), step.scaled(s.places)
-	s.step.Abs(s.step)
+	s.step.Abs(s.step) // the ends decide the direction, so 9..1..2 descends
 	if distance.Sign() < 0 {
 		s.step.Neg(s.step)
 	}
 	kind := records.NumberCell
 	if first.hasLeadingZero() || last.hasLeadingZero() { // 01..12 gives texts of equal width
-		s.width, kind = max(len(first.whole), len(last.whole)), records.TextCell
+		s.width = max(len(first.whole), len(last.whole))
+		kind = records.TextCell
 	}
 	a.add(s, steps.Int64()+1, kind)
 	return nil
@@ -249,12 +258,15 @@ func (a *Axis) Value(position int64) string {
 	if i > 0 {
 		position -= a.spans[i-1].end
 	}
-	x, sign := big.NewInt(position), ""
-	if x.Add(x.Mul(x, s.step), s.first).Sign() < 0 {
+	number := big.NewInt(position)
+	number.Mul(number, s.step).Add(number, s.first)
+	sign := ""
+	if number.Sign() < 0 {
 		sign = "-"
 	}
-	digits := x.Abs(x).String()
-	digits = strings.Repeat("0", max(max(s.width, 1)+s.places-len(digits), 0)) + digits
+	digits := number.Abs(number).String()
+	minDigits := max(s.width, 1) + s.places
+	digits = strings.Repeat("0", max(minDigits-len(digits), 0)) + digits
 	if s.places == 0 {
 		return sign + digits
 	}

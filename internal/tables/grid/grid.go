@@ -29,7 +29,7 @@ type Options struct {
 
 // Grid is the product of axes.
 type Grid struct {
-	Columns *records.Columns
+	Columns *records.Columns // one for each axis
 
 	axes   []*Axis
 	asText bool
@@ -71,22 +71,23 @@ func (g *Grid) Len() int64 { return g.total }
 
 // value returns the JSON of a value of axis i.
 func (g *Grid) value(i int, position int64) (json.RawMessage, error) {
-	a := g.axes[i]
-	cell := records.Cell{Text: a.Value(position)}
+	axis := g.axes[i]
+	cell := records.Cell{Text: axis.Value(position)}
 	if !g.asText && g.Columns.Type(i).Kind == records.Any {
-		cell.Kind = a.kind
+		cell.Kind = axis.kind
 	}
-	j, err := g.Columns.Convert(i, cell)
+	encoded, err := g.Columns.Convert(i, cell)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", a.Name, err)
+		return nil, fmt.Errorf("%s: %w", axis.Name, err)
 	}
-	return j, nil
+	return encoded, nil
 }
 
 // Inputs yields the inputs in the order of nested loops: the values of the last axis change
 // fastest.
 func (g *Grid) Inputs(yield func(json.RawMessage, error) bool) {
-	positions, values := make([]int64, len(g.axes)), make([]json.RawMessage, len(g.axes))
+	positions := make([]int64, len(g.axes))
+	values := make([]json.RawMessage, len(g.axes))
 	// positions counts like an odometer. changed is the first axis that has a new value.
 	for changed := 0; changed >= 0; {
 		for i := changed; i < len(values); i++ {
@@ -99,6 +100,7 @@ func (g *Grid) Inputs(yield func(json.RawMessage, error) bool) {
 		if !yield(g.Columns.Join(values), nil) {
 			return
 		}
+		// Advance the last axis, and carry to the left. A carry out of the first one ends the grid.
 		for changed = len(positions) - 1; changed >= 0; changed-- {
 			positions[changed]++
 			if positions[changed] < g.axes[changed].Len() {

@@ -38,7 +38,8 @@ func memoryFor(elem reflect.Type, shape []int) float64 {
 	const sliceBytes = float64(unsafe.Sizeof([]byte(nil)))
 	size := float64(elem.Size())
 	if endsInArray(shape) {
-		size, shape = max(1, size*float64(shape[len(shape)-1])), shape[:len(shape)-1]
+		size = max(1, size*float64(shape[len(shape)-1]))
+		shape = shape[:len(shape)-1]
 	}
 	for _, length := range slices.Backward(shape) {
 		size = min(size*float64(length), math.MaxUint64) + sliceBytes
@@ -49,15 +50,16 @@ func memoryFor(elem reflect.Type, shape []int) float64 {
 	return size
 }
 
-// nest returns Array.Value for a list with all elements in C order, whose memory it shares.
+// nest turns a flat slice of all elements in C order into an Array.Value, which shares its memory.
+// It groups the elements into rows, those into rows of rows, and so on.
 func nest(list reflect.Value, shape []int) reflect.Value {
 	if len(shape) == 0 {
 		return list.Index(0)
 	}
 	if endsInArray(shape) {
-		last := reflect.ArrayOf(shape[len(shape)-1], list.Type().Elem())
+		arrayType := reflect.ArrayOf(shape[len(shape)-1], list.Type().Elem())
 		shape = shape[:len(shape)-1]
-		list = reflect.SliceAt(last, list.UnsafePointer(), product(shape))
+		list = reflect.SliceAt(arrayType, list.UnsafePointer(), product(shape))
 	}
 	for len(shape) > 1 {
 		length := shape[len(shape)-1]

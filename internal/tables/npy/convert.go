@@ -16,7 +16,8 @@ func convert(to, from reflect.Value) int {
 	return from.Len()
 }
 
-// assign stores the number from in the variable to, and reports whether the value has stayed exact.
+// assign converts a number to the type of a variable, stores it there, and reports whether the
+// value has stayed exact.
 func assign(to, from reflect.Value) bool {
 	switch {
 	case from.CanComplex():
@@ -32,23 +33,26 @@ func assign(to, from reflect.Value) bool {
 	return assignInteger(to, false, uint64(from.Int()))
 }
 
+// assignInteger is assign for an integer. A sign and a magnitude can express each int64 and each
+// uint64.
 func assignInteger(to reflect.Value, isNegative bool, magnitude uint64) bool {
-	n, f := int64(magnitude), float64(magnitude)
-	isExactFloat := f < 1<<64 && uint64(f) == magnitude
+	asInt, asFloat := int64(magnitude), float64(magnitude)
+	isExactFloat := asFloat < 1<<64 && uint64(asFloat) == magnitude
 	if isNegative {
-		n, f = -n, -f
+		asInt, asFloat = -asInt, -asFloat
 	}
 	switch {
 	case to.CanUint():
 		to.SetUint(magnitude)
 		return !isNegative
 	case to.CanInt():
-		to.SetInt(n)
-		return (n < 0) == isNegative
+		to.SetInt(asInt)
+		return (asInt < 0) == isNegative // an overflow flips the sign
 	}
-	return isExactFloat && assignFloat(to, f)
+	return isExactFloat && assignFloat(to, asFloat)
 }
 
+// assignFloat is assign for a float.
 func assignFloat(to reflect.Value, f float64) bool {
 	switch {
 	case to.CanFloat():

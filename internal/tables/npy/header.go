@@ -25,7 +25,7 @@ type header struct {
 
 // readHeader reads a file up to its first element.
 func readHeader(r io.Reader) (*header, error) {
-	start := make([]byte, len(Signature)+2)
+	start := make([]byte, len(Signature)+2) // two bytes of version follow the signature
 	n, err := io.ReadFull(r, start)
 	if !strings.HasPrefix(Signature, string(start[:min(n, len(Signature))])) {
 		return nil, invalid("it is not a .npy file; np.save writes one for each array")
@@ -37,18 +37,18 @@ func readHeader(r io.Reader) (*header, error) {
 	if major < 1 || major > 3 || minor != 0 {
 		return nil, invalid("it has version %d.%d of the .npy format, and farm reads 1.0, 2.0 and 3.0", major, minor)
 	}
-	var length [4]byte
-	field := length[:]
+	var sizeBytes [4]byte
+	field := sizeBytes[:]
 	// The length of the header has two bytes in version 1, and four in the later ones.
 	if major == 1 {
-		field = length[:2]
+		field = sizeBytes[:2]
 	}
 	if _, err := io.ReadFull(r, field); err != nil {
 		return nil, headerError(err)
 	}
-	size := binary.LittleEndian.Uint32(length[:])
+	size := binary.LittleEndian.Uint32(sizeBytes[:])
 	if size > maxHeaderBytes {
-		return nil, &refusal{ErrLimit, fmt.Sprintf("its header claims a length of %d bytes, and the limit is %d", size, maxHeaderBytes)}
+		return nil, &arrayError{ErrLimit, fmt.Sprintf("its header claims a length of %d bytes, and the limit is %d", size, maxHeaderBytes)}
 	}
 	text := make([]byte, size)
 	if _, err := io.ReadFull(r, text); err != nil {
@@ -70,11 +70,11 @@ func headerError(err error) error {
 // quotation marks.
 func parseHeader(text string) (*header, error) {
 	valueOf := func(key, pattern string) string {
-		found := regexp.MustCompile(`['"]` + key + `['"]\s*:\s*(` + pattern + `)`).FindStringSubmatch(text)
-		if found == nil {
+		match := regexp.MustCompile(`['"]` + key + `['"]\s*:\s*(` + pattern + `)`).FindStringSubmatch(text)
+		if match == nil {
 			return ""
 		}
-		return found[1]
+		return match[1]
 	}
 	descr := valueOf("descr", `'[^']*'|"[^"]*"|\[`)
 	order := valueOf("fortran_order", `True|False`)
@@ -89,12 +89,12 @@ func parseHeader(text string) (*header, error) {
 	for digits := range strings.FieldsFuncSeq(shape, func(r rune) bool { return r < '0' || r > '9' }) {
 		n, err := strconv.Atoi(digits)
 		if err != nil {
-			return nil, &refusal{ErrLimit, fmt.Sprintf("its header claims a dimension of %.40s elements", digits)}
+			return nil, &arrayError{ErrLimit, fmt.Sprintf("its header claims a dimension of %.40s elements", digits)}
 		}
 		h.shape = append(h.shape, n)
 	}
 	if len(h.shape) > maxDimensions {
-		return nil, &refusal{ErrLimit, fmt.Sprintf("its header claims %d dimensions, and the limit is %d", len(h.shape), maxDimensions)}
+		return nil, &arrayError{ErrLimit, fmt.Sprintf("its header claims %d dimensions, and the limit is %d", len(h.shape), maxDimensions)}
 	}
 	return h, nil
 }
@@ -105,10 +105,12 @@ func (h *header) setType(descr string) error {
 	h.elem = goTypes[code]
 	if h.elem != nil {
 		h.size, _ = strconv.Atoi(code[1:]) // each key of goTypes ends with a number
-		h.isSwapped = (descr[0] == '<' || descr[0] == '>') && descr[:1] != nativeOrder()
+		order := descr[:1]
+		h.isSwapped = (order == "<" || order == ">") && order != nativeOrder()
 		return nil
 	}
 	const asTable = "save a table instead, as with pandas.DataFrame(a).to_parquet"
+	// The type is unsupported. Its first character, if it has one, selects the advice.
 	switch code[:min(1, len(code))] {
 	case "O":
 		return invalid("it is an array of Python objects, such as lists of different lengths, which only Python can read; " +
@@ -121,11 +123,16 @@ func (h *header) setType(descr string) error {
 	return invalid("Go has no type for its dtype %.40q; convert the array first, as with a.astype(float)", descr)
 }
 
-// headerOf returns the beginning of a file. The dictionary is padded to the given size. With size
-// 0, it is padded as NumPy does it: the first dimension can grow to 21 digits, and the elements
-// begin at a multiple of 64 bytes.
+// headerOf returns the bytes of a file before its first element, padded to the given size. With
+// size 0, they are padded as NumPy does it: the first dimension can grow to 21 digits, and the
+// elements begin at a multiple of 64 bytes.
 func headerOf(elem reflect.Type, shape []int, size int) []byte {
-	const prefixBytes, growthDigits, alignment = len(Signature) + 4, 21, 64
+	const (
+		version      = "\x01\x00"
+		prefixBytes  = len(Signature) + len(version) + 2 // two bytes have the length of the rest
+		growthDigits = 21
+		alignment    = 64
+	)
 	order := nativeOrder()
 	if elem.Size() == 1 {
 		order = "|" // NumPy's sign for a type without a byte order
@@ -138,6 +145,6 @@ func headerOf(elem reflect.Type, shape []int, size int) []byte {
 		}
 		size += alignment - size%alignment
 	}
-	b := binary.LittleEndian.AppendUint16([]byte(Signature+"\x01\x00"), uint16(size-prefixBytes))
+	b := binary.LittleEndian.AppendUint16([]byte(Signature+version), uint16(size-prefixBytes))
 	return fmt.Appendf(b, "%-*s\n", size-prefixBytes-1, text)
 }

@@ -47,17 +47,17 @@ var (
 	ErrLimit = errors.New("array too large")
 )
 
-// refusal is an error that matches ErrInvalid or ErrLimit without repeating its text.
-type refusal struct {
+// arrayError is an error that matches ErrInvalid or ErrLimit without repeating its text.
+type arrayError struct {
 	kind error
 	text string
 }
 
-func (e *refusal) Error() string { return e.text }
-func (e *refusal) Unwrap() error { return e.kind }
+func (e *arrayError) Error() string { return e.text }
+func (e *arrayError) Unwrap() error { return e.kind }
 
 func invalid(format string, args ...any) error {
-	return &refusal{ErrInvalid, fmt.Sprintf(format, args...)}
+	return &arrayError{ErrInvalid, fmt.Sprintf(format, args...)}
 }
 
 // goTypes has the Go type for each of NumPy's types, which a header names by a letter and a size
@@ -101,7 +101,7 @@ func nativeOrder() string {
 	return ">"
 }
 
-// memoryOf returns the memory of a slice whose elements have no pointers.
+// memoryOf returns the bytes of a slice whose elements have no pointers. It does not copy them.
 func memoryOf(list reflect.Value) []byte {
 	return unsafe.Slice((*byte)(list.UnsafePointer()), list.Len()*int(list.Type().Elem().Size()))
 }

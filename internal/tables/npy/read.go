@@ -18,12 +18,13 @@ func Read(r io.Reader, limit int64) (*Array, error) {
 	if err != nil {
 		return nil, err
 	}
-	need := memoryFor(h.elem, h.shape)
-	if need > float64(min(limit, math.MaxInt)) {
-		text := fmt.Sprintf("its header claims the shape %s of %s, which takes %.0f bytes, and the limit is %d", shapeText(h.shape), h.elem, need, limit)
-		return nil, &refusal{ErrLimit, text}
+	memoryBytes := memoryFor(h.elem, h.shape)
+	if memoryBytes > float64(min(limit, math.MaxInt)) {
+		text := fmt.Sprintf("its header claims the shape %s of %s, which takes %.0f bytes, and the limit is %d", shapeText(h.shape), h.elem, memoryBytes, limit)
+		return nil, &arrayError{ErrLimit, text}
 	}
 	list := makeList(h.elem, product(h.shape))
+	// The file is read straight into the list. Only a float16 is shorter there than in Go.
 	data := memoryOf(list)[:list.Len()*h.size]
 	switch n, err := io.ReadFull(r, data); {
 	case isEnd(err):
@@ -31,17 +32,17 @@ func Read(r io.Reader, limit int64) (*Array, error) {
 	case err != nil:
 		return nil, err
 	}
-	switch n, err := io.ReadFull(r, make([]byte, 1)); {
+	switch n, err := io.ReadFull(r, make([]byte, 1)); { // the file must end here
 	case n > 0:
 		return nil, invalid("more data follows its array of the shape %s; save each array to a file of its own", shapeText(h.shape))
 	case err != io.EOF: // not errors.Is: a decompressor's error for a cut stream can wrap io.EOF
 		return nil, err
 	}
-	h.toNative(list, data)
+	h.decodeInPlace(list, data)
 	if h.isFortran && len(h.shape) > 1 && len(data) > 0 {
 		list = inCOrder(list, h.shape)
 	}
-	return &Array{Value: nest(list, h.shape).Interface(), Shape: h.shape, Bytes: int64(need)}, nil
+	return &Array{Value: nest(list, h.shape).Interface(), Shape: h.shape, Bytes: int64(memoryBytes)}, nil
 }
 
 func product(shape []int) int {
@@ -52,9 +53,9 @@ func product(shape []int) int {
 	return n
 }
 
-// toNative turns the bytes of a file, which fill the beginning of a list, into the elements of that
-// list.
-func (h *header) toNative(list reflect.Value, data []byte) {
+// decodeInPlace turns the bytes of a file, which fill the beginning of a list, into the elements of
+// that list.
+func (h *header) decodeInPlace(list reflect.Value, data []byte) {
 	if h.isSwapped {
 		word := h.size
 		if letterOf(h.elem.Kind()) == 'c' {
@@ -68,7 +69,7 @@ func (h *header) toNative(list reflect.Value, data []byte) {
 			elements[i] = b != 0
 		}
 	case []float32:
-		if h.size == 2 {
+		if h.size == 2 { // the file has float16
 			for i := range slices.Backward(elements) { // backwards, because the elements grow in place
 				elements[i] = fromFloat16(binary.NativeEndian.Uint16(data[2*i:]))
 			}
@@ -105,7 +106,10 @@ func wordsOf[T any](data []byte) []T {
 // fromFloat16 returns a number of IEEE 754's half precision, which has a sign, 5 bits of exponent
 // and 10 bits of fraction.
 func fromFloat16(half uint16) float32 {
-	sign, exponent, fraction := uint32(half>>15)<<31, uint32(half>>10)&0x1f, uint32(half)&0x3ff
+	// A float32 has 8 bits of exponent, whose bias is 127 instead of 15, and 23 bits of fraction.
+	sign := uint32(half>>15) << 31
+	exponent := uint32(half>>10) & 0x1f
+	fraction := uint32(half) & 0x3ff
 	switch exponent {
 	case 0: // zero or subnormal
 		return math.Float32frombits(sign | math.Float32bits(float32(fraction)/(1<<24)))
@@ -115,17 +119,19 @@ func fromFloat16(half uint16) float32 {
 	return math.Float32frombits(sign | (exponent-15+127)<<23 | fraction<<13)
 }
 
-// axis is a dimension of an array, with the distance between neighbours in its two orders.
+// axis is a dimension of an array, with the distance between neighbouring elements in the source
+// and in the copy.
 type axis struct{ length, fromStride, toStride int }
 
-// inCOrder returns a copy of a list that has the elements of an array in Fortran order.
+// inCOrder returns a copy of a list in which the last index changes fastest (C order). In the given
+// list, the first index does (Fortran order).
 func inCOrder(list reflect.Value, shape []int) reflect.Value {
 	axes := make([]axis, len(shape))
 	for i, length := range shape {
 		axes[i] = axis{length: length, fromStride: product(shape[:i]), toStride: product(shape[i+1:])}
 	}
-	sorted := makeList(list.Type().Elem(), list.Len())
-	to, from := memoryOf(sorted), memoryOf(list)
+	reordered := makeList(list.Type().Elem(), list.Len())
+	to, from := memoryOf(reordered), memoryOf(list)
 	switch list.Type().Elem().Size() {
 	case 1:
 		reorder(to, from, axes, list.Len())
@@ -138,7 +144,7 @@ func inCOrder(list reflect.Value, shape []int) reflect.Value {
 	default:
 		reorder(wordsOf[[16]byte](to), wordsOf[[16]byte](from), axes, list.Len())
 	}
-	return sorted
+	return reordered
 }
 
 // reorder copies a block of n elements. It halves the longest axis until a block fits into the

@@ -20,6 +20,8 @@ type File interface {
 // pointers and interfaces. It writes each value at once and keeps none, so the header comes last.
 // Call Set once, or Append or AppendElements for each value, and then Finish. After an error, the
 // file is useless.
+//
+// The depth of a value is the number of lists around it, and so an index of the shape.
 type Writer struct {
 	file File
 	out  *bufio.Writer // nil before the first element
@@ -49,12 +51,12 @@ func (r run) bytes() int64 { return r.count * int64(r.elem.Size()) }
 func NewWriter(file File) *Writer { return &Writer{file: file} }
 
 // Set makes a value the whole array.
-func (w *Writer) Set(v reflect.Value) error { return w.value(v, 0) }
+func (w *Writer) Set(v reflect.Value) error { return w.writeValue(v, 0) }
 
 // Append adds a value as one row.
 func (w *Writer) Append(v reflect.Value) error {
 	w.grow(1)
-	return w.value(v, 1)
+	return w.writeValue(v, 1)
 }
 
 // AppendElements adds each element of a list as a row, and any other value as one row. Either all
@@ -69,7 +71,7 @@ func (w *Writer) AppendElements(v reflect.Value) error {
 		return w.Append(v)
 	}
 	w.grow(v.Len())
-	return w.elements(v, 1)
+	return w.writeElements(v, 1)
 }
 
 func (w *Writer) grow(rows int) {
@@ -89,31 +91,31 @@ func resolved(v reflect.Value) reflect.Value {
 	return v
 }
 
-// place names the part that is being written.
-func (w *Writer) place() string {
+// position names the part that is being written, for an error message.
+func (w *Writer) position() string {
 	if len(w.index) == 0 {
 		return "the value"
 	}
 	return "the element " + indexText(w.index)
 }
 
-// value writes a value that has depth dimensions around it.
-func (w *Writer) value(v reflect.Value, depth int) error {
+// writeValue writes a value that has depth dimensions around it.
+func (w *Writer) writeValue(v reflect.Value, depth int) error {
 	v = resolved(v)
 	switch {
 	case !v.IsValid():
-		return invalid("%s is nil, and an array has no empty cells", w.place())
+		return invalid("%s is nil, and an array has no empty cells", w.position())
 	case isList(v.Kind()):
 		if err := w.checkLength(v.Len(), depth); err != nil {
 			return err
 		}
-		return w.elements(v, depth+1)
+		return w.writeElements(v, depth+1)
 	case !isElement(v.Type()):
 		return w.wrongType(v.Type())
 	}
 	list := makeList(v.Type(), 1)
 	list.Index(0).Set(v)
-	return w.write(v.Type(), memoryOf(list), depth)
+	return w.writeMemory(v.Type(), memoryOf(list), depth)
 }
 
 func (w *Writer) wrongType(t reflect.Type) error {
@@ -121,18 +123,19 @@ func (w *Writer) wrongType(t reflect.Type) error {
 	if t.Kind() == reflect.Struct && t.Name() == "" {
 		what = "a struct"
 	}
-	return invalid("%s is %s, but an array holds only booleans or numbers; a table, such as a .parquet file, can hold it", w.place(), what)
+	return invalid("%s is %s, but an array holds only booleans or numbers; a table, such as a .parquet file, can hold it", w.position(), what)
 }
 
-// checkLength compares a list with the earlier values at its depth.
+// checkLength compares a list with the earlier values at its depth. The first list at a depth adds
+// its length to the shape.
 func (w *Writer) checkLength(length, depth int) error {
 	switch {
 	case depth < len(w.shape) && length == w.shape[depth]:
 		return nil
 	case depth < len(w.shape):
-		return invalid("the lists are ragged: %s has the length %d, but earlier ones have %d", w.place(), length, w.shape[depth])
+		return invalid("the lists are ragged: %s has the length %d, but earlier ones have %d", w.position(), length, w.shape[depth])
 	case len(w.runs) > 0:
-		return invalid("the lists are ragged: %s is a list, but earlier ones are not", w.place())
+		return invalid("the lists are ragged: %s is a list, but earlier ones are not", w.position())
 	case depth == maxDimensions:
 		return invalid("the lists are nested more than %d levels deep", maxDimensions)
 	}
@@ -140,8 +143,8 @@ func (w *Writer) checkLength(length, depth int) error {
 	return nil
 }
 
-// elements writes the elements of a list, which have depth dimensions around them.
-func (w *Writer) elements(list reflect.Value, depth int) error {
+// writeElements writes the elements of a list, which have depth dimensions around them.
+func (w *Writer) writeElements(list reflect.Value, depth int) error {
 	elem := list.Type().Elem()
 	switch {
 	case list.Len() == 0:
@@ -150,12 +153,12 @@ func (w *Writer) elements(list reflect.Value, depth int) error {
 		}
 		return nil
 	case isFlat(elem):
-		return w.flatElements(list, depth)
+		return w.writeFlat(list, depth)
 	}
 	w.index = append(w.index, 0)
 	for i := range list.Len() {
 		w.index[len(w.index)-1] = i
-		if err := w.value(list.Index(i), depth); err != nil {
+		if err := w.writeValue(list.Index(i), depth); err != nil {
 			return err
 		}
 	}
@@ -168,41 +171,44 @@ func isFlat(t reflect.Type) bool {
 	return isElement(t) || (t.Kind() == reflect.Array && isFlat(t.Elem()))
 }
 
-// flatElements writes the memory of a list whose elements are flat.
-func (w *Writer) flatElements(list reflect.Value, depth int) error {
+// writeFlat writes the memory of a list whose elements are flat.
+func (w *Writer) writeFlat(list reflect.Value, depth int) error {
 	// memoryOf needs a slice.
 	if list.Kind() == reflect.Array {
 		array := list
 		list = makeList(array.Type().Elem(), array.Len())
 		reflect.Copy(list, array)
 	}
-	defer func(levels int) { w.index = w.index[:levels] }(len(w.index))
+	levels := len(w.index)
+	defer func() { w.index = w.index[:levels] }()
 	w.index = append(w.index, 0) // the first element stands for all
 	elem := list.Type().Elem()
-	for ; elem.Kind() == reflect.Array; elem, depth = elem.Elem(), depth+1 {
+	for elem.Kind() == reflect.Array { // each nested Go array is a further dimension
 		if err := w.checkLength(elem.Len(), depth); err != nil {
 			return err
 		}
 		w.index = append(w.index, 0)
+		elem = elem.Elem()
+		depth++
 	}
-	return w.write(elem, memoryOf(list), depth)
+	return w.writeMemory(elem, memoryOf(list), depth)
 }
 
-// write adds elements that have depth dimensions around them.
-func (w *Writer) write(elem reflect.Type, memory []byte, depth int) error {
+// writeMemory adds the bytes of elements that have depth dimensions around them. The first call
+// leaves space for the header.
+func (w *Writer) writeMemory(elem reflect.Type, memory []byte, depth int) error {
 	if depth < len(w.shape) {
-		return invalid("the lists are ragged: %s is no list, but earlier ones are", w.place())
+		return invalid("the lists are ragged: %s is no list, but earlier ones are", w.position())
 	}
 	if len(w.runs) == 0 {
 		w.start = len(headerOf(elem, w.shape, 0))
 		w.out = bufio.NewWriterSize(io.NewOffsetWriter(w.file, int64(w.start)), bufferBytes)
 		w.runs = []run{{elem: elem}}
 	}
-	switch last := w.runs[len(w.runs)-1].elem; {
-	case last == elem, codeOf(last) == codeOf(elem): // the last run goes on
-	case last.Kind() == reflect.Bool, elem.Kind() == reflect.Bool:
-		return invalid("%s is of the type %s, but earlier ones are of %s, and booleans and numbers share no array", w.place(), elem, last)
-	default:
+	if last := w.runs[len(w.runs)-1].elem; last != elem && codeOf(last) != codeOf(elem) {
+		if last.Kind() == reflect.Bool || elem.Kind() == reflect.Bool {
+			return invalid("%s is of the type %s, but earlier ones are of %s, and booleans and numbers share no array", w.position(), elem, last)
+		}
 		w.runs = append(w.runs, run{elem: elem})
 	}
 	w.runs[len(w.runs)-1].count += int64(len(memory) / int(elem.Size()))
@@ -236,18 +242,20 @@ func (w *Writer) Finish() (size int64, err error) {
 // NumPy.
 func (w *Writer) completeEmpty() (reflect.Type, error) {
 	if w.emptyElem == nil {
-		w.grow(0)
+		w.grow(0) // makes sure that the shape has a first dimension
 		return reflect.TypeFor[float64](), nil
 	}
 	t := w.emptyElem
-	for range maxDimensions - len(w.shape) {
+	for range maxDimensions - len(w.shape) { // the limit ends the loop for a recursive type
 		switch t.Kind() {
 		case reflect.Interface:
 			return reflect.TypeFor[float64](), nil
 		case reflect.Slice:
-			w.shape, t = append(w.shape, 0), t.Elem()
+			w.shape = append(w.shape, 0)
+			t = t.Elem()
 		case reflect.Array:
-			w.shape, t = append(w.shape, t.Len()), t.Elem()
+			w.shape = append(w.shape, t.Len())
+			t = t.Elem()
 		case reflect.Pointer:
 			t = t.Elem()
 		}
