@@ -1,6 +1,9 @@
 package records
 
-import "encoding/json"
+import (
+	"encoding/json"
+	"strconv"
+)
 
 // The record for a function of several parameters is usually a JSON array of arguments, which has
 // no place for further columns. If ReaderOptions.KeepAll asks for these columns, the record is an
@@ -8,37 +11,62 @@ import "encoding/json"
 
 // nameArguments switches the reader to records that are objects, if the table has columns that
 // belong to no parameter.
-func (b *tableReader) nameArguments() {
+func (tr *tableReader) nameArguments() {
 	taken := map[string]bool{}
 	var others []*column
-	for i := range b.columns {
+	for i := range tr.columns {
 		// A column without a type belongs to no parameter.
-		if col := &b.columns[i]; col.typ == nil && !col.unnamed {
+		if col := &tr.columns[i]; col.typ == nil && !col.unnamed {
 			others = append(others, col)
 		}
 	}
 	if len(others) == 0 {
 		return
 	}
-	for n, f := range b.typ.Fields {
+	for n, f := range tr.typ.Fields {
 		name := argumentName(f.Name, n)
 		taken[name] = true
-		for i := range b.columns {
+		for i := range tr.columns {
 			// Each parameter has its own *Type, so the pointer identifies its column.
-			if b.columns[i].typ == f.Type {
-				b.columns[i].key = append(appendText(nil, name), ':')
+			if tr.columns[i].typ == f.Type {
+				tr.columns[i].key = keyWithColon(name)
 			}
 		}
 	}
+	// A further column gets the prefix "input_" until its name is free.
 	for _, col := range others {
 		name := col.name
 		for taken[name] {
 			name = inputPart + "_" + name
 		}
 		taken[name] = true
-		col.typ, col.key = anyType, append(appendText(nil, name), ':')
+		col.typ = anyType
+		col.key = keyWithColon(name)
 	}
-	b.namesArguments = true
+	tr.namesArguments = true
+}
+
+// NameArguments returns the list of a function's arguments as an object with the names of its
+// parameters. It returns any other input unchanged.
+func NameArguments(input json.RawMessage, parameters []string) json.RawMessage {
+	list := trimBlank(input)
+	if len(parameters) < 2 || shapeOf(list) != ListShape {
+		return input
+	}
+	out, n := []byte{'{'}, 0
+	for _, value := range members(list) {
+		if n == len(parameters) {
+			return input
+		}
+		out = append(appendText(out, argumentName(parameters[n], n)), ':')
+		out = append(append(out, value...), ',')
+		n++
+	}
+	if n < len(parameters) {
+		return input
+	}
+	out[len(out)-1] = '}' // replaces the last comma
+	return out
 }
 
 // Arguments is the inverse of NameArguments. If the input is an object, which can have further
@@ -61,4 +89,12 @@ func Arguments(input json.RawMessage, parameters []string) (list json.RawMessage
 		list = append(appendKey(list, nil), value...)
 	}
 	return append(list, ']'), true
+}
+
+// argumentName returns the name of the column for the parameter at index i.
+func argumentName(parameter string, i int) string {
+	if parameter == "" || parameter == "_" {
+		return inputPart + strconv.Itoa(i+1)
+	}
+	return parameter
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 )
 
+// errArray is the error of a Reader for a file of the format NPY, which has no records.
 var errArray = errors.New("is an array of NumPy, which only set, scatter and %load read, and not together with other formats. " +
 	"For a pipe, give them --format npy; for other commands, save a table, as with pandas.DataFrame(a).to_parquet")
 

@@ -52,7 +52,8 @@ func (b *Beside) Close() error { return b.rows.Close() }
 // Call it before any Add.
 func (b *Beside) Declare(input, result *Schema, f Format) error {
 	b.nested = f == Parquet
-	isRow := input != nil && input.Kind == Map // its keys are the columns of a file
+	// An input that is a map comes from a row of a file, so its keys stay columns in any format.
+	isRow := input.is(Map)
 	b.input = layoutOf(input, b.nested && !isRow, inputPart, inputPart)
 	b.result = layoutOf(result, b.nested, resultPart, resultPart)
 	for _, c := range b.result.fixed {
@@ -78,12 +79,13 @@ func (b *Beside) Add(input, result json.RawMessage, failure string) error {
 }
 
 // appendPart appends the columns of a value as members of an object, each followed by a comma.
-func appendPart(row []byte, part string, l *rowLayout, value []byte) []byte {
+func appendPart(row []byte, part string, layout *rowLayout, value []byte) []byte {
 	add := func(name string, value []byte) {
-		row = append(append(append(appendText(row, part+"_"+name), ':'), value...), ',')
+		row = append(appendText(row, part+"_"+name), ':')
+		row = append(append(row, value...), ',')
 	}
 	value = compactLines(trimBlank(value))
-	switch l.shape(value) {
+	switch layout.shape(value) {
 	case NullShape: // a missing value has no columns
 	case ValueShape:
 		add(part, value)
@@ -94,7 +96,7 @@ func appendPart(row []byte, part string, l *rowLayout, value []byte) []byte {
 			if key == nil {
 				add(part+strconv.Itoa(n), member)
 			} else {
-				add(keyText(key), member)
+				add(unquote(key), member)
 			}
 		}
 	}
@@ -105,7 +107,7 @@ func appendPart(row []byte, part string, l *rowLayout, value []byte) []byte {
 // and no Add may follow.
 func (b *Beside) Table() (*Table, error) {
 	out, err := NewTable()
-	if err != nil || b.rows.IsBlank() && len(b.input.fixed) == 0 {
+	if err != nil || (b.rows.IsBlank() && len(b.input.fixed) == 0) {
 		return out, err
 	}
 	if err := b.fill(out); err != nil {
@@ -118,14 +120,15 @@ func (b *Beside) Table() (*Table, error) {
 func (b *Beside) fill(out *Table) error {
 	sources := map[string]string{errorPart: errorPart} // for each column of out, its name in b.rows
 	taken := map[string]bool{errorPart: true}
-	addPart := func(part string, l *rowLayout, own []string) (renamed []Renaming, err error) {
-		names := slices.Clone(own)
+	// addPart adds the columns of the inputs or of the results, and renames those that clash.
+	addPart := func(part string, layout *rowLayout, original []string) (renamed []Renaming, err error) {
+		names := slices.Clone(original)
 		renamed = RenameTaken(names, part+"_", taken)
 		for i, name := range names {
-			sources[name] = part + "_" + own[i]
-			err = cmp.Or(err, out.addColumn(name, l.schema(own[i])))
+			sources[name] = part + "_" + original[i]
+			err = cmp.Or(err, out.addColumn(name, layout.schema(original[i])))
 			// The column holds whole lists or maps. Record how a reader would name their elements.
-			if l.whole && own[i] == part {
+			if layout.whole && original[i] == part {
 				out.spreads[out.index[name]] = Spreading{numbered: part, Prefix: part + "_"}
 			}
 		}
@@ -138,11 +141,18 @@ func (b *Beside) fill(out *Table) error {
 	if err = cmp.Or(err, out.addColumn(errorPart, &Schema{Kind: String})); err != nil {
 		return err
 	}
+	return b.copyRows(out, sources)
+}
+
+// copyRows writes the collected rows to out, with the final names as their keys. sources has the
+// name in b.rows for each column of out.
+func (b *Beside) copyRows(out *Table, sources map[string]string) error {
 	var keys [][]byte // of the columns that have values
 	var order []int   // their positions in b.rows
 	for _, name := range out.columns {
 		if from, ok := b.rows.index[sources[name]]; ok {
-			keys, order = append(keys, append(appendText(nil, name), ':')), append(order, from)
+			keys = append(keys, keyWithColon(name))
+			order = append(order, from)
 		}
 	}
 	var row []byte
@@ -162,8 +172,8 @@ func (b *Beside) fill(out *Table) error {
 
 // columnsOf returns the names of the columns of a part, without the prefix of that part.
 func (b *Beside) columnsOf(part string) (names []string) {
-	for _, waiting := range b.rows.columns {
-		if name, ok := strings.CutPrefix(waiting, part+"_"); ok {
+	for _, prefixed := range b.rows.columns {
+		if name, ok := strings.CutPrefix(prefixed, part+"_"); ok {
 			names = append(names, name)
 		}
 	}
@@ -173,13 +183,13 @@ func (b *Beside) columnsOf(part string) (names []string) {
 // inputColumns returns the names of the columns of the inputs, spelled as in the inputs' keys. A
 // file with a schema, and a table without rows, begin with a column for each declared field.
 func (b *Beside) inputColumns() []string {
-	found := b.columnsOf(inputPart)
+	present := b.columnsOf(inputPart)
 	if !b.nested && b.rows.Len() > 0 {
-		return found
+		return present
 	}
 	names := make([]string, len(b.input.fixed))
 	var others []string
-	for _, name := range found {
+	for _, name := range present {
 		if i := fieldIndex(b.input.fixed, name); i >= 0 && names[i] == "" {
 			names[i] = name
 		} else {
@@ -210,37 +220,7 @@ func RenameTaken(names []string, prefix string, taken map[string]bool) (renamed 
 			names[i] = prefix + names[i]
 		}
 		taken[strings.ToLower(names[i])] = true
-		renamed = append(renamed, Renaming{old, names[i]})
+		renamed = append(renamed, Renaming{From: old, To: names[i]})
 	}
 	return renamed
-}
-
-// NameArguments returns the list of a function's arguments as an object with the names of its
-// parameters. It returns any other input unchanged.
-func NameArguments(input json.RawMessage, parameters []string) json.RawMessage {
-	list := trimBlank(input)
-	if len(parameters) < 2 || shapeOf(list) != ListShape {
-		return input
-	}
-	out, n := []byte{'{'}, 0
-	for _, value := range members(list) {
-		if n == len(parameters) {
-			return input
-		}
-		out = append(append(append(appendText(out, argumentName(parameters[n], n)), ':'), value...), ',')
-		n++
-	}
-	if n < len(parameters) {
-		return input
-	}
-	out[len(out)-1] = '}'
-	return out
-}
-
-// argumentName returns the name of the column for the parameter at index i.
-func argumentName(parameter string, i int) string {
-	if parameter == "" || parameter == "_" {
-		return inputPart + strconv.Itoa(i+1)
-	}
-	return parameter
 }

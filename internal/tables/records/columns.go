@@ -23,23 +23,26 @@ type Columns struct {
 // NewColumns matches names with the fields or parameters of a type. A nil type takes any value.
 // missing are the texts that mean "no value".
 func NewColumns(names []string, t *Type, missing []string) (*Columns, error) {
-	if t == nil || t.takesJSON() && len(names) > 1 {
+	if t == nil || (t.readsOwnJSON() && len(names) > 1) {
 		t = &Type{Kind: Any}
 	}
-	c := &Columns{typ: t, conv: converter{numbers: notation{decimal: '.'}, missing: missing}}
+	c := &Columns{typ: t, conv: converter{numbers: decimalTracker{decimal: '.'}, missing: missing}}
 	if t.Kind == Struct {
 		return c, c.matchFields(names)
 	}
-	if t.Kind == Other || t.Kind.scalar() && len(names) > 1 {
+	if t.Kind == Other || (t.Kind.isScalar() && len(names) > 1) {
 		return nil, fmt.Errorf("the function takes %s, which cannot hold %s: give it a parameter for each name, or a struct", t.Name, strings.Join(names, ", "))
 	}
+	// Each name gives an element of a list or map, or else the whole value.
+	valueType := cmp.Or(t.Elem, t)
+	if t.Kind == Bytes {
+		valueType = t
+	}
 	for i, name := range names {
-		c.types, c.order = append(c.types, cmp.Or(t.Elem, t)), append(c.order, i)
-		if t.Kind == Bytes {
-			c.types[i] = t
-		}
+		c.types = append(c.types, valueType)
+		c.order = append(c.order, i)
 		if t.Kind == Any || t.Kind == Map {
-			c.keys = append(c.keys, append(appendText(nil, name), ':'))
+			c.keys = append(c.keys, keyWithColon(name))
 		}
 	}
 	return c, nil
@@ -47,28 +50,34 @@ func NewColumns(names []string, t *Type, missing []string) (*Columns, error) {
 
 // matchFields assigns each name to a field of a struct, or to a parameter.
 func (c *Columns) matchFields(names []string) error {
-	t, what := c.typ, "field"
+	t, noun := c.typ, "field"
 	if t.Tuple {
-		what = "parameter"
+		noun = "parameter"
 	}
 	var fields []*Field
 	for _, name := range names {
 		f := t.field(name)
-		if why := t.unsettable(name); why != "" {
+		if why := t.whyUnsettable(name); why != "" {
 			return fmt.Errorf("the name is %s, but %s", quote(name), why)
 		}
 		if f == nil {
-			return fmt.Errorf("the function has no %s %s; its %ss are %s", what, quote(name), what, quote(strings.Join(t.Names(), ", ")))
+			return fmt.Errorf("the function has no %s %s; its %ss are %s", noun, quote(name), noun, quote(strings.Join(t.Names(), ", ")))
 		}
 		if i := slices.Index(fields, f); i >= 0 {
-			return fmt.Errorf("%s and %s both mean the %s %s", quote(names[i]), quote(name), what, f.Name)
+			return fmt.Errorf("%s and %s both mean the %s %s", quote(names[i]), quote(name), noun, f.Name)
 		}
-		fields, c.types = append(fields, f), append(c.types, f.Type)
+		fields = append(fields, f)
+		c.types = append(c.types, f.Type)
 		if !t.Tuple {
-			c.keys, c.order = append(c.keys, append(appendText(nil, f.Name), ':')), append(c.order, len(c.order))
+			c.keys = append(c.keys, keyWithColon(f.Name))
+			c.order = append(c.order, len(c.order))
 		}
 	}
-	for j := 0; t.Tuple && j < len(t.Fields); j++ {
+	if !t.Tuple {
+		return nil
+	}
+	// Arguments have no keys, so they must come in the order of the parameters.
+	for j := range t.Fields {
 		i := slices.Index(fields, &t.Fields[j])
 		if i < 0 {
 			return fmt.Errorf("the parameter %s has no value: add %[1]s=VALUE", t.Fields[j].Name)
@@ -78,54 +87,21 @@ func (c *Columns) matchFields(names []string) error {
 	return nil
 }
 
-// Names returns the names of the fields of a struct, or of the parameters.
-func (t *Type) Names() []string {
-	names := make([]string, len(t.Fields))
-	for i, f := range t.Fields {
-		names[i] = cmp.Or(f.Tag, f.Name)
-	}
-	return names
-}
-
-// Unfilled returns the fields or parameters to which none of the names belongs.
-func (t *Type) Unfilled(names []string) (fields []Field) {
-	for i := range t.Fields {
-		if !slices.ContainsFunc(names, func(name string) bool { return t.field(name) == &t.Fields[i] }) {
-			fields = append(fields, t.Fields[i])
-		}
-	}
-	return fields
-}
-
 // SetDurationUnit sets the unit of a plain number that becomes a time.Duration.
 func (c *Columns) SetDurationUnit(unit time.Duration) { c.conv.unit = unit }
-
-// RequireValues returns an error if a required field of the type, which can be nil, is not among
-// the names. zero lists the fields that may stay zero, like ReaderOptions.Zero.
-func (t *Type) RequireValues(names, zero []string) error {
-	if t == nil {
-		return nil
-	}
-	t = t.withZeros(zero)
-	lacking := t.lacking(t.assign(names))
-	if len(lacking) == 0 {
-		return nil
-	}
-	return fmt.Errorf("nothing gives a value to %s: add --grid %s=VALUE, or %s", strings.Join(lacking, ", "), lacking[0], zeroAdvice(lacking...))
-}
 
 // Type returns the type of the values of the name at position i.
 func (c *Columns) Type(i int) *Type { return c.types[i] }
 
 // Convert returns the JSON of a value of the name at position i.
 func (c *Columns) Convert(i int, value Cell) (json.RawMessage, error) {
-	c.conv.use(style{decimal: '.'}) // forget the order of dates that earlier values have shown
+	c.conv.setStyle(style{decimal: '.'}) // forget the order of dates that earlier values have shown
 	return c.conv.appendCell(nil, value, c.types[i])
 }
 
 // Join returns the record that has one converted value for each name.
 func (c *Columns) Join(values []json.RawMessage) json.RawMessage {
-	if c.typ.Kind.scalar() {
+	if c.typ.Kind.isScalar() {
 		return slices.Clone(values[0])
 	}
 	out, end := []byte{'['}, byte(']')
@@ -153,5 +129,38 @@ func (c *Columns) Value(record json.RawMessage, i int) json.RawMessage {
 		}
 		n++
 	}
-	return record
+	return record // a scalar has no members
+}
+
+// Names returns the names of the fields of a struct, or of the parameters.
+func (t *Type) Names() []string {
+	names := make([]string, len(t.Fields))
+	for i, f := range t.Fields {
+		names[i] = cmp.Or(f.Tag, f.Name)
+	}
+	return names
+}
+
+// Unfilled returns the fields or parameters to which none of the names belongs.
+func (t *Type) Unfilled(names []string) (fields []Field) {
+	for i := range t.Fields {
+		if !slices.ContainsFunc(names, func(name string) bool { return t.field(name) == &t.Fields[i] }) {
+			fields = append(fields, t.Fields[i])
+		}
+	}
+	return fields
+}
+
+// RequireValues returns an error if a required field of the type, which can be nil, is not among
+// the names. zero lists the fields that may stay zero, like ReaderOptions.Zero.
+func (t *Type) RequireValues(names, zero []string) error {
+	if t == nil {
+		return nil
+	}
+	t = t.withZeros(zero)
+	lacking := t.missingFields(t.assignFields(names))
+	if len(lacking) == 0 {
+		return nil
+	}
+	return fmt.Errorf("nothing gives a value to %s: add --grid %s=VALUE, or %s", strings.Join(lacking, ", "), lacking[0], zeroAdvice(lacking...))
 }

@@ -1,14 +1,14 @@
 package records
 
-// lineChecker skips or fails the records that give no command line, such as an object without the
-// key of a placeholder.
-type lineChecker struct {
+// commandChecker skips or fails the records that give no command line, such as an object without
+// the key of a placeholder.
+type commandChecker struct {
 	lookahead
-	r       *Reader
-	hasLine bool // some record gives a command line
+	r              *Reader
+	hasCommandLine bool // some record gives a command line
 }
 
-func (c *lineChecker) next() (Record, error) {
+func (c *commandChecker) next() (Record, error) {
 	for {
 		rec, err := c.take()
 		if err != nil {
@@ -16,27 +16,29 @@ func (c *lineChecker) next() (Record, error) {
 		}
 		misfit := c.r.command.Check(rec.JSON)
 		if misfit == nil {
-			c.hasLine = c.hasLine || !c.r.command.IsFailing(rec.JSON)
+			c.hasCommandLine = c.hasCommandLine || !c.r.command.IsFailing(rec.JSON)
 			return rec, nil
 		}
 		// Stop instead of skipping or failing every record: a placeholder is probably misspelt.
-		if !c.findsLine() {
-			return Record{}, at(rec.Line, "gives no command line: %v", misfit)
+		if !c.findCommandLine() {
+			return Record{}, errorAt(rec.Line, "gives no command line: %v", misfit)
 		}
 		cause := "gives no command line: " + misfit.Error()
-		if keep, _, err := c.r.settleUnfit(unfitRow, rec.Line, cause); keep || err != nil {
-			return Record{c.r.failedInput(nil, rec.Line, cause), rec.Line}, err
+		// Such a record is kept only as a failed input. Otherwise --rows has skipped it.
+		if keep, _, err := c.r.applyRowRuleOrFail(unfitRow, rec.Line, cause); keep || err != nil {
+			return Record{JSON: c.r.failedInput(nil, rec.Line, cause), Line: rec.Line}, err
 		}
 	}
 }
 
-// findsLine reports whether any record gives a command line: an earlier one, or one within the next
-// maxLookahead bytes. If none does, the fault lies in the command and not in the record.
-func (c *lineChecker) findsLine() bool {
-	for size := 0; !c.hasLine && size < maxLookahead && c.hold(); {
+// findCommandLine reports whether any record gives a command line: an earlier one, or one within
+// the next maxLookahead bytes. If none does, the fault lies in the command and not in the record.
+func (c *commandChecker) findCommandLine() bool {
+	size := 0
+	for !c.hasCommandLine && size < maxLookahead && c.readAhead() {
 		rec := c.held[len(c.held)-1]
 		size += len(rec.JSON)
-		c.hasLine = !c.r.command.IsFailing(rec.JSON) && c.r.command.Check(rec.JSON) == nil
+		c.hasCommandLine = !c.r.command.IsFailing(rec.JSON) && c.r.command.Check(rec.JSON) == nil
 	}
-	return c.hasLine
+	return c.hasCommandLine
 }

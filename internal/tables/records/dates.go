@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// DateOrder is a set of the orders in which a date such as 2/4/2012 can have its day and month.
+// DateOrder is a set of the orders in which a date such as 2/4/2012 can have its day and month. The
+// empty set, 0, means that no order is set or known.
 type DateOrder uint8
 
 const (
@@ -57,7 +58,8 @@ func (o DateOrder) yearFirst(s string) (string, error) {
 	month, day, year, rest := m[1], m[2], m[3], m[4]
 	name := monthFirstName
 	if o == dayFirst {
-		month, day, name = day, month, dayFirstName
+		month, day = day, month
+		name = dayFirstName
 	}
 	date := year + "-" + month + "-" + day
 	if _, err := timeText(date+rest, 0); err == nil {
@@ -81,6 +83,7 @@ func slashDates(s string) (ifMonthFirst, ifDayFirst *time.Time) {
 // 2/2/2012 and for other texts.
 func ordersOf(s string) DateOrder {
 	s = strings.TrimSpace(s)
+	// Only a text that begins with a day or month needs the slow pattern.
 	const longestFirstNumber = 2
 	if i := strings.IndexAny(s, "/-"); i < 1 || i > longestFirstNumber {
 		return 0
@@ -89,14 +92,14 @@ func ordersOf(s string) DateOrder {
 	if m == nil {
 		return 0
 	}
-	switch month, day := slashDates(m[1]); {
-	case month == nil && day == nil:
+	switch ifMonthFirst, ifDayFirst := slashDates(m[dateGroup]); {
+	case ifMonthFirst == nil && ifDayFirst == nil:
 		return 0
-	case day == nil:
+	case ifDayFirst == nil:
 		return monthFirst
-	case month == nil:
+	case ifMonthFirst == nil:
 		return dayFirst
-	case month.Equal(*day):
+	case ifMonthFirst.Equal(*ifDayFirst):
 		return 0
 	}
 	return bothOrders

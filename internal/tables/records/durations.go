@@ -11,6 +11,9 @@ import (
 	"time"
 )
 
+// This file converts between texts and time.Duration. A text such as 1m30s, 00:01:30 or PT90S names
+// its units. A plain number needs a unit from --duration-unit or from the format of its file.
+
 // clockPattern splits a duration as spreadsheets, Python and databases write it into its days, and
 // the sign, hours, minutes and seconds of the rest. It refuses 1:30, which can begin with hours or
 // with minutes.
@@ -79,14 +82,15 @@ func (c *converter) unitOf(cell Cell) time.Duration {
 // earlier wrote them. It requires three signs: the file has the layout that farm writes, the column
 // has exactly the name that farm would give it, and one of its numbers is too large for another
 // unit.
-func (b *tableReader) findNanoseconds(rows []row) {
+func (tr *tableReader) findNanoseconds(rows []row) {
 	const leastDigits = 9 // 100 ms; as milliseconds, that is more than a day
-	if b.conv.unit != 0 || b.header != 1 || (b.separator != ',' && b.separator != '\t' && len(b.columns) > 1) {
+	hasFarmLayout := tr.headerLine == 1 && (tr.separator == ',' || tr.separator == '\t' || len(tr.columns) <= 1)
+	if tr.conv.unit != 0 || !hasFarmLayout {
 		return
 	}
-	for i := range b.columns {
-		col := &b.columns[i]
-		if col.typ == nil || !col.typ.isDuration() || !b.hasOwnName(col) {
+	for i := range tr.columns {
+		col := &tr.columns[i]
+		if col.typ == nil || !col.typ.isDuration() || !tr.hasFarmName(col) {
 			continue
 		}
 		isLarge, isPlain := false, true
@@ -99,19 +103,19 @@ func (b *tableReader) findNanoseconds(rows []row) {
 	}
 }
 
-// hasOwnName reports whether a column has exactly the name that farm would give it when writing
+// hasFarmName reports whether a column has exactly the name that farm would give it when writing
 // values of the work's type.
-func (b *tableReader) hasOwnName(col *column) bool {
-	switch b.typ.Kind {
+func (tr *tableReader) hasFarmName(col *column) bool {
+	switch tr.typ.Kind {
 	case Struct:
-		f := b.typ.field(col.name)
+		f := tr.typ.field(col.name)
 		return f != nil && col.name == cmp.Or(f.Tag, f.Name)
 	case List:
-		return b.numbered
+		return tr.numbered
 	case Map:
 		return true
 	}
-	return b.isOwnColumn()
+	return tr.isValueColumn()
 }
 
 // isWholeNumber reports whether a text is an integer as Go writes it.
@@ -131,11 +135,11 @@ func (c *converter) appendDuration(b []byte, s string, t *Type) ([]byte, error) 
 			return nil, fmt.Errorf("%s has no unit, which %s needs: write it as in 30s or 1m30s, or name the unit of plain numbers, "+
 				"as in --duration-unit s; tables from farm 0.11 and earlier need --duration-unit ns", quote(s), t.Name)
 		}
-		count, err := c.numbers.json(s, &Type{Kind: Float, Name: t.Name})
+		count, err := c.numbers.toJSON(s, &Type{Kind: Float, Name: t.Name})
 		if err != nil {
 			return nil, err
 		}
-		d, ok = multiply(count, max(unit, time.Nanosecond))
+		d, ok = durationOf(count, max(unit, time.Nanosecond))
 	}
 	if !ok {
 		return nil, fmt.Errorf("%s is not a duration such as 1m30s or 00:01:30 of at most 292 years, which %s needs: "+
@@ -149,17 +153,18 @@ func (c *converter) appendDuration(b []byte, s string, t *Type) ([]byte, error) 
 func (n *number) isWholeSeconds() bool {
 	const zerosOfSecond = "000000000"
 	isZero := strings.Trim(n.whole+n.fraction, "0") == ""
-	return isZero || (!n.hasPower && n.decimal == 0 && strings.HasSuffix(n.whole, zerosOfSecond))
+	return isZero || (!n.hasExponent && n.decimal == 0 && strings.HasSuffix(n.whole, zerosOfSecond))
 }
 
-// multiply returns a JSON number of units, rounded to nanoseconds. ok is false if a time.Duration
-// cannot hold the result, and for a fraction of nanoseconds, which is a sign of another unit.
-func multiply(count string, unit time.Duration) (d time.Duration, ok bool) {
-	x, ok := new(big.Rat).SetString(count)
-	if !ok || (unit == time.Nanosecond && !x.IsInt()) {
+// durationOf returns count times unit, rounded to nanoseconds. count is a JSON number. ok is false
+// if a time.Duration cannot hold the result, and for a fraction of nanoseconds, which is a sign of
+// another unit.
+func durationOf(count string, unit time.Duration) (d time.Duration, ok bool) {
+	product, ok := new(big.Rat).SetString(count)
+	if !ok || (unit == time.Nanosecond && !product.IsInt()) {
 		return 0, false
 	}
-	n, err := strconv.ParseInt(x.Mul(x, big.NewRat(int64(unit), 1)).FloatString(0), 10, 64)
+	n, err := strconv.ParseInt(product.Mul(product, big.NewRat(int64(unit), 1)).FloatString(0), 10, 64)
 	return time.Duration(n), err == nil
 }
 
@@ -169,23 +174,26 @@ func parseDuration(s string) (time.Duration, bool) {
 	if d, err := time.ParseDuration(s); err == nil {
 		return d, true
 	}
-	if m := periodPattern().FindStringSubmatch(s); m != nil && m[2]+m[3] != "" {
-		// The sign m[1] applies to both parts. "0" and "0s" keep an absent part valid.
-		return addDays(m[1]+"0"+m[2], m[1]+"0s"+strings.ToLower(m[3]))
+	if m := periodPattern().FindStringSubmatch(s); m != nil {
+		sign, days, rest := m[1], m[2], m[3]
+		if days != "" || rest != "" {
+			// The sign applies to both parts. "0" and "0s" keep an absent part valid.
+			return addDays(sign+"0"+days, sign+"0s"+strings.ToLower(rest))
+		}
 	}
 	m := clockPattern().FindStringSubmatch(s)
-	switch {
-	case m == nil, m[1]+m[3] == "":
+	if m == nil {
 		return 0, false
-	case m[3] == "":
-		return addDays(m[1], "0s")
+	}
+	days, sign, hours, minutes, seconds := m[1], m[2], m[3], m[4], m[5]
+	switch {
+	case days == "" && hours == "":
+		return 0, false
+	case hours == "":
+		return addDays(days, "0s")
 	}
 	// The days have a sign of their own: "-1 day, 23:00:00" is one hour less than zero.
-	rest := fmt.Sprintf("%s%sh%sm%ss", m[2], m[3], m[4], m[5])
-	if m[1] == "" {
-		return addDays("0", rest)
-	}
-	return addDays(m[1], rest)
+	return addDays(cmp.Or(days, "0"), fmt.Sprintf("%s%sh%sm%ss", sign, hours, minutes, seconds))
 }
 
 // addDays returns the sum of a number of days and a duration in the notation of Go, if a
@@ -204,9 +212,10 @@ func addDays(days, rest string) (time.Duration, bool) {
 	return time.Duration(sum.Int64()), sum.IsInt64()
 }
 
-// needsUnit reports whether a scalar of a JSON file is a duration that follows the rules of a
-// table. JSON counts nanoseconds, unless the user names a unit. But if nothing says that the file
-// is JSON, a line with a small number is as likely to come from seq or from a person.
+// needsUnit reports whether a scalar of a JSON file is a duration that must not simply count
+// nanoseconds, as it does in encoding/json. That is so if the user names a unit. It is also so for
+// a line with a small number if nothing says that the file is JSON, because such a line is as
+// likely to come from seq or from a person.
 func (f *fitter) needsUnit(value []byte, t *Type) bool {
 	const digitsOfMillisecond = 7
 	isPlainLine := f.isGuessed && len(f.path) == 0 && len(value) < digitsOfMillisecond

@@ -14,9 +14,67 @@ import (
 // maxNamedColumns is the number of columns that one remark names.
 const maxNamedColumns = 20
 
-// elementOf returns the type of the elements of a list or map. It returns nil for other types and
+// Changes returns remarks about the differences between two inferred types of a variable that can
+// change the results of code which compiles with both: a column has another type, or a field has
+// another column.
+func Changes(variable string, before, after types.Type) (remarks []string) {
+	var c changes
+	c.compare(variable, "", before, after)
+	if len(c.retyped) > 0 {
+		remarks = append(remarks, "since the last load, "+listFirst(c.retyped))
+	}
+	if len(c.moved) > 0 {
+		remarks = append(remarks, "since the last load, "+listFirst(c.moved)+", also in the rows that other variables have kept")
+	}
+	return remarks
+}
+
+// changes has the parts of the remarks of Changes.
+type changes struct {
+	retyped []string // describes the values that have another type
+	moved   []string // describes the fields that have another column
+}
+
+// compare records how the type of some values has changed. subject names the values in a remark, as
+// in `the column "a"`. path is the prefix for the keys inside them, as in "a.".
+func (c *changes) compare(subject, path string, before, after types.Type) {
+	oldStruct, oldSource := innerStruct(before)
+	newStruct, newSource := innerStruct(after)
+	if oldSource != newSource {
+		c.retyped = append(c.retyped, fmt.Sprintf("%s has changed from %s to %s", subject, oldSource, newSource))
+	}
+	if oldStruct == nil || newStruct == nil {
+		return
+	}
+	oldFields := fieldsByColumn(before)
+	oldColumns := map[string]string{} // by the name of the field
+	for column, field := range oldFields {
+		oldColumns[field.Name()] = column
+	}
+	for i := range newStruct.NumFields() {
+		field, column := newStruct.Field(i), columnOf(newStruct, i)
+		oldColumn, existed := oldColumns[field.Name()]
+		if existed && oldColumn != column {
+			c.moved = append(c.moved, fmt.Sprintf("the field %s has changed from the column %s to %s", field.Name(), quote(path+oldColumn), quote(path+column)))
+		}
+		// Compare with the earlier field of this column, or else with that of the same name.
+		if oldField := cmp.Or(oldFields[column], oldFields[oldColumn]); oldField != nil {
+			c.compare("the column "+quote(path+column), path+column+".", oldField.Type(), field.Type())
+		}
+	}
+}
+
+// listFirst joins the first maxNamedColumns parts of a remark, and counts the others.
+func listFirst(parts []string) string {
+	if more := len(parts) - maxNamedColumns; more > 0 {
+		return fmt.Sprintf("%s, and %d more", strings.Join(parts[:maxNamedColumns], ", "), more)
+	}
+	return strings.Join(parts, ", ")
+}
+
+// elemType returns the type of the elements of a list or map. It returns nil for other types and
 // for nil.
-func elementOf(t types.Type) types.Type {
+func elemType(t types.Type) types.Type {
 	switch t := t.(type) {
 	case *types.Slice:
 		// A named type of package main is the name that the inferred struct of a row was given.
@@ -49,7 +107,7 @@ func isBasic(t types.Type, kind types.BasicKind) bool {
 }
 
 // innerStruct returns the struct inside the lists, maps and pointers of an inferred type, or nil.
-// It also returns the source of the type, with only the word "struct" for that struct.
+// It also returns the Go source of the type without the fields of that struct, as in "[]*struct".
 func innerStruct(t types.Type) (inner *types.Struct, source string) {
 	if t == nil {
 		return nil, ""
@@ -87,57 +145,4 @@ func fieldsByColumn(t types.Type) map[string]*types.Var {
 		fields[columnOf(s, i)] = s.Field(i)
 	}
 	return fields
-}
-
-// Changes returns remarks about the differences between two inferred types of a variable that can
-// change the results of code which compiles with both: a column has another type, or a field has
-// another column.
-func Changes(variable string, before, after types.Type) (remarks []string) {
-	var c changes
-	c.compare(variable, "", before, after)
-	if len(c.retyped) > 0 {
-		remarks = append(remarks, "since the last load, "+listFirst(c.retyped))
-	}
-	if len(c.moved) > 0 {
-		remarks = append(remarks, "since the last load, "+listFirst(c.moved)+", also in the rows that other variables have kept")
-	}
-	return remarks
-}
-
-// changes has the parts of the remarks of Changes.
-type changes struct{ retyped, moved []string }
-
-// compare records how the type of some values has changed. subject names the values in a remark, as
-// in `the column "a"`. path is the prefix for the keys inside them, as in "a.".
-func (c *changes) compare(subject, path string, before, after types.Type) {
-	old, oldSource := innerStruct(before)
-	now, source := innerStruct(after)
-	if oldSource != source {
-		c.retyped = append(c.retyped, fmt.Sprintf("%s has changed from %s to %s", subject, oldSource, source))
-	}
-	if old == nil || now == nil {
-		return
-	}
-	oldFields, oldColumns := fieldsByColumn(before), map[string]string{}
-	for column, field := range oldFields {
-		oldColumns[field.Name()] = column
-	}
-	for i := range now.NumFields() {
-		field, column := now.Field(i), columnOf(now, i)
-		oldColumn, existed := oldColumns[field.Name()]
-		if existed && oldColumn != column {
-			c.moved = append(c.moved, fmt.Sprintf("the field %s has changed from the column %s to %s", field.Name(), quote(path+oldColumn), quote(path+column)))
-		}
-		if oldField := cmp.Or(oldFields[column], oldFields[oldColumn]); oldField != nil {
-			c.compare("the column "+quote(path+column), path+column+".", oldField.Type(), field.Type())
-		}
-	}
-}
-
-// listFirst joins the first parts of a remark.
-func listFirst(parts []string) string {
-	if more := len(parts) - maxNamedColumns; more > 0 {
-		return fmt.Sprintf("%s, and %d more", strings.Join(parts[:maxNamedColumns], ", "), more)
-	}
-	return strings.Join(parts, ", ")
 }

@@ -9,6 +9,9 @@ import (
 	"strings"
 )
 
+// This file writes a map as the rows of a table (MapRows), and reads such a table back into a map
+// (MapLayout).
+
 // keyColumn is the name of the column for the keys of a map.
 const keyColumn = "key"
 
@@ -16,53 +19,56 @@ const keyColumn = "key"
 // the schema of these rows. The first column has the key: {"a":1} gives {"key":"a","value":1}. A
 // value that is an object gets a column for each of its keys. Lists get a column for each element
 // only if they form a matrix: all have the same length, and none is nested.
-func MapRows(object json.RawMessage, s *Schema) (rows []json.RawMessage, row *Schema) {
+func MapRows(object json.RawMessage, schema *Schema) (rows []json.RawMessage, row *Schema) {
 	type entry struct {
 		key   string
 		value json.RawMessage
 	}
 	var entries []entry
-	// width is the length of the previous value, or -1 before the first.
-	isNumeric, isMatrix, width := true, true, -1
-	used := map[string]int{}
+	isNumeric := true // all keys are numbers
+	isMatrix := true
+	width := 0               // the length of the previous value
+	used := map[string]int{} // the names that the column of the keys must avoid, for unusedName
 	for key, value := range Parts(object) {
-		entries = append(entries, entry{key, value})
+		entries = append(entries, entry{key: key, value: value})
 		isNumeric = isNumeric && json.Valid([]byte(key)) && isJSONNumber([]byte(key))
-		n := 0
+		length := 0
 		for name, part := range Parts(value) {
 			used[name] = 1
-			isMatrix = isMatrix && part[0] != '[' && part[0] != '{'
-			n++
+			isMatrix = isMatrix && !isNested(part)
+			length++
 		}
-		sameWidth := width < 0 || width == n
-		isMatrix = isMatrix && value[0] == '[' && n > 0 && sameWidth
-		width = n
+		sameWidth := len(entries) == 1 || width == length
+		isMatrix = isMatrix && value[0] == '[' && length > 0 && sameWidth
+		width = length
 	}
 	if isNumeric {
 		slices.SortStableFunc(entries, func(a, b entry) int { return compareNumbers(a.key, b.key) })
 	}
-	row = entrySchema(s, isMatrix, width)
+	row = entrySchema(schema, isMatrix, width)
 	for _, f := range row.Fields[1:] {
 		used[f.Name] = 1
 	}
 	row.Fields[0].Name = unusedName(keyColumn, used)
 	for _, e := range entries {
-		b := append(appendText([]byte{'{'}, row.Fields[0].Name), ':')
-		if s.Key.is(Integer) {
-			b = append(b, e.key...)
+		encoded := append(appendText([]byte{'{'}, row.Fields[0].Name), ':')
+		if schema.Key.is(Integer) {
+			encoded = append(encoded, e.key...)
 		} else {
-			b = appendText(b, e.key)
+			encoded = appendText(encoded, e.key)
 		}
 		shape := shapeOf(e.value)
 		if shape == ListShape && !isMatrix {
 			shape = ValueShape
 		}
-		// spread fails only if the callback does
-		_ = spread(e.value, shape, func(column string, value json.RawMessage) error {
-			b = append(append(appendText(append(b, ','), column), ':'), value...)
+		// eachColumn fails only if the callback does.
+		_ = eachColumn(e.value, shape, func(column string, value json.RawMessage) error {
+			encoded = append(encoded, ',')
+			encoded = append(appendText(encoded, column), ':')
+			encoded = append(encoded, value...)
 			return nil
 		})
-		rows = append(rows, append(b, '}'))
+		rows = append(rows, append(encoded, '}'))
 	}
 	return rows, row
 }
@@ -89,6 +95,7 @@ func entrySchema(s *Schema, isMatrix bool, width int) *Schema {
 func compareNumbers(a, b string) int {
 	x, _ := strconv.ParseFloat(a, 64) // too large a number is an infinity
 	y, _ := strconv.ParseFloat(b, 64)
+	// Long integers can round to the same float, and then their digits decide.
 	return cmp.Or(cmp.Compare(x, y), cmp.Compare(len(a), len(b)), cmp.Compare(a, b))
 }
 
@@ -113,7 +120,8 @@ func LayoutOfMap(t *Type, rows []json.RawMessage) (*MapLayout, error) {
 	for _, row := range rows {
 		for name := range Parts(row) {
 			if !seen[name] {
-				columns, seen[name] = append(columns, name), true
+				seen[name] = true
+				columns = append(columns, name)
 			}
 		}
 	}
@@ -123,41 +131,44 @@ func LayoutOfMap(t *Type, rows []json.RawMessage) (*MapLayout, error) {
 		}
 		return &MapLayout{Row: t}, nil
 	}
-	l := &MapLayout{Row: &Type{Kind: Struct, Name: t.Name}, key: columns[0], shape: ObjectShape}
-	l.Row.Fields = []Field{{Name: l.key, Type: &Type{Kind: String, Name: "string"}}}
+	// Each row is an entry. It is read as a struct with fields for the key and the value.
+	layout := &MapLayout{Row: &Type{Kind: Struct, Name: t.Name}, key: columns[0], shape: ObjectShape}
+	layout.Row.Fields = []Field{{Name: layout.key, Type: &Type{Kind: String, Name: "string"}}}
 	if len(rows) == 1 {
-		l.Note = fmt.Sprintf("farm reads the only row as one entry of the map, with its key in the column %q", l.key)
+		layout.Note = fmt.Sprintf("farm reads the only row as one entry of the map, with its key in the column %q", layout.key)
 	}
-	elem, others := t.Elem.complete(), columns[1:]
-	part := elem.Elem
+	elem, valueColumns := t.Elem.complete(), columns[1:]
+	cellType := elem.Elem
 	switch {
 	case elem.Kind == Struct:
-		l.Row.Fields = append(l.Row.Fields, elem.Fields...)
-		l.Row.Private, l.Row.Hidden, l.Row.renames = elem.Private, elem.Hidden, elem.renames
-		return l, nil
+		layout.Row.Fields = append(layout.Row.Fields, elem.Fields...)
+		layout.Row.Private, layout.Row.Hidden, layout.Row.hasTags = elem.Private, elem.Hidden, elem.hasTags
+		return layout, nil
 	case elem.Kind == Map: // the inner maps can have different keys, so any cell can be empty
-		optional := *part
-		optional.Pointer, part = true, &optional
-	case slices.Equal(others, []string{valueColumn}):
-		l.shape, part = ValueShape, elem
+		optional := *cellType
+		optional.Pointer = true
+		cellType = &optional
+	case slices.Equal(valueColumns, []string{valueColumn}):
+		layout.shape = ValueShape
+		cellType = elem
 	case elem.Kind == List:
-		l.shape = ListShape
+		layout.shape = ListShape
 	case len(rows) == 1: // the row is the whole map, and "key" is just one of its keys
 		return &MapLayout{Row: t}, nil
 	default:
-		return nil, fmt.Errorf("a table for %s needs only the column %q beside %q; a list of structs takes any columns", t.Name, valueColumn, l.key)
+		return nil, fmt.Errorf("a table for %s needs only the column %q beside %q; a list of structs takes any columns", t.Name, valueColumn, layout.key)
 	}
-	for _, name := range others {
-		l.Row.Fields = append(l.Row.Fields, Field{Name: name, Type: part})
+	for _, name := range valueColumns {
+		layout.Row.Fields = append(layout.Row.Fields, Field{Name: name, Type: cellType})
 	}
-	return l, nil
+	return layout, nil
 }
 
 // isKeyColumn reports whether MapRows can give this name to the column of the keys.
 func isKeyColumn(name string) bool {
 	number, isNumbered := strings.CutPrefix(name, keyColumn+"_")
 	if isNumbered {
-		return digits(number)
+		return isAllDigits(number)
 	}
 	return name == keyColumn
 }

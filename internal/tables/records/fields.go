@@ -14,6 +14,9 @@ import (
 	"farm/internal/base/text/unicode15"
 )
 
+// This file describes the fields of a struct, and matches them with the columns of a table or the
+// keys of a JSON object.
+
 // Field is a field of a struct, or a parameter.
 type Field struct {
 	Name string // name in JSON
@@ -32,25 +35,25 @@ type Field struct {
 // it is.
 const columnTag = "column"
 
-// accepts reports whether a column or key has a name of the field.
-func (f *Field) accepts(name string) bool {
+// hasName reports whether a column or key equals Name or Tag, apart from case.
+func (f *Field) hasName(name string) bool {
 	return strings.EqualFold(f.Name, name) || strings.EqualFold(cmp.Or(f.Tag, f.Name), name)
 }
 
-// fields adds the fields that encoding/json sets in a struct, including embedded ones.
-func (t *Type) fields(s *types.Struct, depth int) {
-	for _, x := range jsonfields.OfChecked(s) {
-		f := Field{Name: x.Key, behindPointer: pointersTo(s, x.Path) != ""}
-		f.readTags(reflect.StructTag(x.Tag), x.Tagged)
-		switch x.Fate {
+// addFields adds the fields that encoding/json sets in a struct, including embedded ones.
+func (t *Type) addFields(s *types.Struct, depth int) {
+	for _, declared := range jsonfields.OfChecked(s) {
+		f := Field{Name: declared.Key, behindPointer: embeddedPointerChain(s, declared.Path) != ""}
+		f.readTags(reflect.StructTag(declared.Tag), declared.Tagged)
+		switch declared.Fate {
 		case jsonfields.Skipped: // JSON ignores the field
 		case jsonfields.Unexported:
-			t.Private = append(t.Private, x.Name)
+			t.Private = append(t.Private, declared.Name)
 		case jsonfields.Shown:
-			f.Type = describe(x.Type, depth+1)
-			f.Type.Quoted, f.Type.Optional = x.Quoted, x.OmitEmpty || x.OmitZero
+			f.Type = describe(declared.Type, depth+1)
+			f.Type.Quoted, f.Type.Optional = declared.Quoted, declared.OmitEmpty || declared.OmitZero
 			t.Fields = append(t.Fields, f)
-			t.renames = t.renames || f.Tag != "" || f.Type.renames
+			t.hasTags = t.hasTags || f.Tag != "" || f.Type.hasTags
 		default:
 			// Another field has the same name in JSON.
 			t.Hidden = append(t.Hidden, cmp.Or(f.Tag, f.Name))
@@ -67,7 +70,8 @@ func (f *Field) readTags(tags reflect.StructTag, hasKey bool) {
 	if whole := withoutOptions(tag); whole != name || !hasKey {
 		f.Tag = whole
 	}
-	if hasOddName := name != "" && !hasKey; hasOddName || strings.Contains(f.Tag, ", ") {
+	hasOddName := name != "" && !hasKey
+	if hasOddName || strings.Contains(f.Tag, ", ") {
 		f.column = f.Tag
 	}
 	if column := tags.Get(columnTag); column != "" {
@@ -75,18 +79,19 @@ func (f *Field) readTags(tags reflect.StructTag, hasKey bool) {
 	}
 }
 
-// pointersTo returns the chain of embedded fields up to the last embedded pointer before a field,
-// or "" if there is no such pointer. "A.B*" means that the struct embeds A, which embeds *B.
-func pointersTo(s *types.Struct, path []int) string {
-	var way string
+// embeddedPointerChain returns the chain of embedded fields up to the last embedded pointer before
+// a field, or "" if there is no such pointer. "A.B*" means that the struct embeds A, which embeds
+// *B.
+func embeddedPointerChain(s *types.Struct, path []int) string {
+	var chain string
 	for _, embedded := range jsonfields.Vars(s, path[:len(path)-1]) {
 		end := "."
 		if _, isPointer := types.Unalias(embedded.Type()).(*types.Pointer); isPointer {
 			end = "*"
 		}
-		way += embedded.Name() + end
+		chain += embedded.Name() + end
 	}
-	return way[:strings.LastIndex(way, "*")+1]
+	return chain[:strings.LastIndex(chain, "*")+1]
 }
 
 // withoutOptions returns a json tag without the options at its end. Other commas are probably
@@ -101,6 +106,8 @@ func withoutOptions(tag string) string {
 	}
 }
 
+// isAlphanumeric reports whether c is a letter or digit of Unicode 15, so that the answer does not
+// depend on the release of Go.
 func isAlphanumeric(c rune) bool {
 	return (unicode.IsLetter(c) || unicode.IsDigit(c)) && unicode15.Has(c)
 }
@@ -130,15 +137,18 @@ func hasSameWords(f *Field, column string) bool {
 	return jsonfields.HaveSameWords(cmp.Or(f.Tag, f.Name), column)
 }
 
-// assign returns the field for each column, or nil. Each field gets the column that fits it best. A
-// field that is left gets a column with the same words, unless that needs a choice between several.
-func (t *Type) assign(columns []string) []*Field {
-	fields, filled := make([]*Field, len(columns)), make([]bool, len(t.Fields))
+// assignFields returns the field for each column, or nil. Each field gets the column that fits it
+// best. A field that is left gets a column with the same words, unless that needs a choice between
+// several.
+func (t *Type) assignFields(columns []string) []*Field {
+	fields := make([]*Field, len(columns))
+	filled := make([]bool, len(t.Fields))
 	for _, matches := range matchers {
 		for j := range t.Fields {
 			for i := 0; i < len(columns) && !filled[j]; i++ {
 				if fields[i] == nil && matches(&t.Fields[j], columns[i]) {
-					fields[i], filled[j] = &t.Fields[j], true
+					fields[i] = &t.Fields[j]
+					filled[j] = true
 				}
 			}
 		}
@@ -146,35 +156,42 @@ func (t *Type) assign(columns []string) []*Field {
 	if !slices.Contains(filled, false) {
 		return fields
 	}
-	// Collect the pairs {column, field} with the same words, and count the candidates of each side.
-	var pairs [][2]int
-	ofColumn, ofField := make([]int, len(columns)), make([]int, len(t.Fields))
+	// Collect the pairs with the same words, and count the candidates of each side.
+	type pair struct{ column, field int }
+	var pairs []pair
+	matchesOfColumn, matchesOfField := make([]int, len(columns)), make([]int, len(t.Fields))
 	for i, column := range columns {
 		if fields[i] != nil || t.field(column) != nil {
 			continue
 		}
 		for j := range t.Fields {
 			if !filled[j] && hasSameWords(&t.Fields[j], column) {
-				pairs = append(pairs, [2]int{i, j})
-				ofColumn[i]++
-				ofField[j]++
+				pairs = append(pairs, pair{column: i, field: j})
+				matchesOfColumn[i]++
+				matchesOfField[j]++
 			}
 		}
 	}
 	for _, p := range pairs {
-		if i, j := p[0], p[1]; ofColumn[i] == 1 && ofField[j] == 1 {
-			fields[i] = &t.Fields[j]
+		if matchesOfColumn[p.column] == 1 && matchesOfField[p.field] == 1 {
+			fields[p.column] = &t.Fields[p.field]
 		}
 	}
 	return fields
 }
 
-// unsettable returns the reason why JSON cannot set the field that a name means. It returns ""
+// fillsAny reports whether some column or key has got a field from assignFields.
+func fillsAny(fields []*Field) bool {
+	return slices.ContainsFunc(fields, func(f *Field) bool { return f != nil })
+}
+
+// whyUnsettable returns the reason why JSON cannot set the field that a name means. It returns ""
 // if the struct has no such field.
-func (t *Type) unsettable(name string) string {
+func (t *Type) whyUnsettable(name string) string {
 	same := func(field string) bool { return strings.EqualFold(field, name) }
 	switch {
 	case t.field(name) != nil: // JSON can set it
+		return ""
 	case slices.ContainsFunc(t.Private, same):
 		return "its field is not exported: begin the name of the field with a capital letter"
 	case slices.ContainsFunc(t.Hidden, same):
@@ -203,46 +220,49 @@ func suggestTag(fields, columns []string) string {
 }
 
 // matchFields assigns columns to the fields of a struct, or to parameters.
-func (b *tableReader) matchFields() error {
-	if len(b.columns) == 0 {
+func (tr *tableReader) matchFields() error {
+	if len(tr.columns) == 0 {
 		return nil
 	}
-	names, line := b.names(), max(b.header, 1)
-	fields := b.typ.assign(names)
-	fillsNone := !slices.ContainsFunc(fields, func(f *Field) bool { return f != nil })
-	for i := range b.columns {
-		col := &b.columns[i]
+	names, line := tr.names(), max(tr.headerLine, 1)
+	fields := tr.typ.assignFields(names)
+	fillsNone := !fillsAny(fields)
+	for i := range tr.columns {
+		col := &tr.columns[i]
 		// A table without names fills the fields in their order.
-		if fillsNone && b.numbered && len(b.columns) == len(b.typ.Fields) {
-			fields[i] = &b.typ.Fields[i]
+		if fillsNone && tr.numbered && len(tr.columns) == len(tr.typ.Fields) {
+			fields[i] = &tr.typ.Fields[i]
 		}
 		// A column without a field has no type, and stays out of the record.
 		col.typ = nil
 		if f := fields[i]; f != nil {
-			col.typ, col.field, col.key = f.Type, f.Name, append(appendText(nil, f.Name), ':')
-		} else if why := b.typ.unsettable(col.name); why != "" {
-			return at(line, "has the column %s, but %s", quote(col.name), why)
+			col.typ, col.field = f.Type, f.Name
+			col.key = keyWithColon(f.Name)
+		} else if why := tr.typ.whyUnsettable(col.name); why != "" {
+			return errorAt(line, "has the column %s, but %s", quote(col.name), why)
 		}
 	}
-	missing := b.typ.lacking(fields)
-	if b.survey != nil { // an inferred type has the columns of all its files
-		missing = slices.DeleteFunc(missing, func(name string) bool { return !b.typ.field(name).needsKey() })
+	missing := tr.typ.missingFields(fields)
+	// An inferred type has the columns of all its files, so this file may lack some.
+	if tr.survey != nil {
+		missing = slices.DeleteFunc(missing, func(name string) bool { return !tr.typ.field(name).needsKey() })
 	}
 	switch {
-	case len(b.typ.Fields) == 0:
-		b.r.note("%s has no exported field, so the function gets none of the columns", b.typ.Name)
+	case len(tr.typ.Fields) == 0:
+		tr.reader.note("%s has no exported field, so the function gets none of the columns", tr.typ.Name)
 		return nil
-	case slices.ContainsFunc(fields, func(f *Field) bool { return f != nil }):
+	case fillsAny(fields):
 		if len(missing) == 0 {
 			return nil
 		}
-		return at(line, "is the header of a table: %s; %s", b.typ.describeLack("column", missing, names), zeroAdvice(missing...))
-	case b.header == 0 && b.numbered:
-		return at(1, "begins a %s without names, and %s needs %d: a field can choose its column with a tag such as `json:\"column1\"`", tableOf(len(b.columns)), b.typ.Name, len(b.typ.Fields))
+		return errorAt(line, "is the header of a table: %s; %s", tr.typ.describeMissing("column", missing, names), zeroAdvice(missing...))
+	case tr.headerLine == 0 && tr.numbered:
+		return errorAt(1, "begins a %s without names, and %s needs %d: a field can choose its column with a tag such as `json:\"column1\"`", tableOf(len(tr.columns)), tr.typ.Name, len(tr.typ.Fields))
 	}
+	// No column fills a field.
 	advice := ""
-	if len(names) == len(b.typ.Fields) && !b.hasStoredNames {
+	if len(names) == len(tr.typ.Fields) && !tr.hasStoredNames {
 		advice = "; if the table has no names, --header none fills the fields in their order"
 	}
-	return at(line, "is the header of a table: %s%s", b.typ.describeLack("column", b.typ.Names(), names), advice)
+	return errorAt(line, "is the header of a table: %s%s", tr.typ.describeMissing("column", tr.typ.Names(), names), advice)
 }

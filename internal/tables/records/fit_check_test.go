@@ -39,15 +39,15 @@ func TestQuickCheckAgreesWithTheConversion(t *testing.T) {
 				t.Fatalf("%s is not JSON", record)
 			}
 			end := quick.skipFitting(record, 0, o.Type)
-			if end == unsure {
+			if end == needsSlowPath {
 				continue
 			}
 			accepted++
 			slow := newFitter(nil, &Reader{}, o)
 			converted := slow.fit(record, o.Type)
-			unfit, _ := typ.unfit(record)
-			if end != len(record) || converted != nil || unfit != nil || len(slow.r.notes) > 0 || slow.misfit != "" {
-				t.Fatalf("seed %d: %s ends at %d, becomes %s, and has the notes %q", seed, record, end, converted, slow.r.notes)
+			unfit, _ := typ.findUnmatchedObject(record)
+			if end != len(record) || converted != nil || unfit != nil || len(slow.reader.notes) > 0 || slow.misfit != "" {
+				t.Fatalf("seed %d: %s ends at %d, becomes %s, and has the notes %q", seed, record, end, converted, slow.reader.notes)
 			}
 		}
 	}

@@ -49,9 +49,9 @@ func (t *Type) readsEncoded(value []byte) bool {
 		return json.Unmarshal(value, new([]byte)) == nil
 	}
 	if value[0] == '"' {
-		value = []byte(keyText(value))
+		value = []byte(unquote(value))
 	}
-	return json.Valid(value) && t.reads(value)
+	return json.Valid(value) && t.readsAsIs(value)
 }
 
 // mayReadEncoded is a faster readsEncoded, which leaves the check of base64 to the function.
@@ -72,9 +72,9 @@ const (
 // mayRefuse reports whether only a method of the type can tell if a value fits.
 func (t *Type) mayRefuse(value []byte) bool {
 	if isNull(value) {
-		return t.method == ownMethod && !t.Pointer
+		return t.method == unmarshalJSONMethod && !t.Pointer
 	}
-	return t.method == ownMethod || t.method == textMethod
+	return t.method == unmarshalJSONMethod || t.method == unmarshalTextMethod
 }
 
 // isImported reports whether the type's name has a package. The user's own types have none.
@@ -84,18 +84,19 @@ func (t *Type) isImported() bool { return strings.Contains(t.Name, ".") }
 // its value does not fit. Such a key matches its field only by its words, as created_at does
 // CreatedAt.
 func (f *fitter) maySkipKey() bool {
-	return f.skipsUnfitKeys && slices.ContainsFunc(f.path, func(s step) bool { return s.similar != nil })
+	return f.skipsUnfitKeys && slices.ContainsFunc(f.path, func(s pathStep) bool { return s.similar != nil })
 }
 
 // reportUnreadable reports the current part of the record, which has neither the form of its type
 // nor a conversion. why is the error of the conversion, if there was one.
 func (f *fitter) reportUnreadable(value []byte, t *Type, why error) {
+	// A type of another package may read the value in a way that its Type does not show.
 	mayHaveOwnForm := t.isImported() && (t.Kind == Struct || t.Kind == String)
 	switch {
 	case f.maySkipKey():
 		f.skipNote = unfitKeyNote
-	// A type of another package may read the value in a way that its Type does not show.
 	case mayHaveOwnForm:
+		return
 	case why != nil && !f.partial:
 		f.reportFailure(fmt.Sprintf("cannot be read%s: %v", f.where(), why))
 	default:
@@ -103,15 +104,15 @@ func (f *fitter) reportUnreadable(value []byte, t *Type, why error) {
 	}
 }
 
-// reportFailure reports a record that its function cannot read. Of the inputs of a program or
-// request, only the first gets a note.
+// reportFailure reports a record that its function cannot read. A record of a file becomes a
+// misfit. Among the inputs of a program or request (Inputs), the first such record gets a note.
 func (f *fitter) reportFailure(cause string) {
 	switch {
 	case !f.partial:
 		f.misfit = cmp.Or(f.misfit, cause)
 	case f.hasPositions && f.failure == "":
 		f.failure = f.subject() + " " + cause
-		f.r.note("%s", f.failure)
+		f.reader.note("%s", f.failure)
 	}
 }
 
@@ -136,9 +137,10 @@ func (f *fitter) refuse(t *Type, cause string) []byte {
 // refuseGap is refuse for a missing value of a type that needs one.
 func (f *fitter) refuseGap(what string, t *Type) []byte {
 	cause := (&noValueError{what + f.where(), t}).Error()
+	// The advice names the innermost field around the value.
 	for _, s := range slices.Backward(f.path) {
 		if s.isField {
-			return f.refuse(t, cause+", or "+f.zeroAdvice(keyText(s.key)))
+			return f.refuse(t, cause+", or "+f.zeroAdvice(unquote(s.key)))
 		}
 	}
 	return f.refuse(t, cause)
@@ -146,10 +148,11 @@ func (f *fitter) refuseGap(what string, t *Type) []byte {
 
 // withoutGaps removes the entries without a value from a map, as the reader of a table omits empty
 // cells.
-func (f *fitter) withoutGaps(keys, values [][]byte, elem *Type) (_, _ [][]byte) {
+func (f *fitter) withoutGaps(keys, values [][]byte, elem *Type) (keptKeys, keptValues [][]byte) {
 	n := 0
 	for i, value := range values {
-		if !isNull(value) && (len(f.conv.missing) == 0 || !f.conv.lacks(CellOf(value), elem)) {
+		isGap := isNull(value) || (len(f.conv.missing) > 0 && f.conv.isMissingCell(CellOf(value), elem))
+		if !isGap {
 			keys[n], values[n] = keys[i], value
 			n++
 		}
@@ -165,12 +168,14 @@ func (f *fitter) checkKeys(t *Type, keys, values [][]byte, fields []*Field) (cau
 	}
 	for i, field := range fields {
 		if field == nil {
-			f.checkSettable(t, keyText(keys[i]))
+			f.checkSettable(t, unquote(keys[i]))
 			continue
 		}
-		f.settle(t, field)
-		if j := slices.Index(fields, field); j < i && field.Tag == "" && !bytes.Equal(values[i], values[j]) {
-			return fmt.Sprintf("has two values for the field %s%s, under the keys %s and %s", field.Name, f.where(), keys[j], keys[i])
+		f.markPresent(t, field)
+		// For a field with a Tag, appendRenamed chooses between several keys.
+		first := slices.Index(fields, field)
+		if first < i && field.Tag == "" && !bytes.Equal(values[i], values[first]) {
+			return fmt.Sprintf("has two values for the field %s%s, under the keys %s and %s", field.Name, f.where(), keys[first], keys[i])
 		}
 	}
 	return f.checkMissingKeys(t, keys, values, fields)
@@ -182,34 +187,37 @@ func (f *fitter) checkKeys(t *Type, keys, values [][]byte, fields []*Field) (cau
 func (f *fitter) checkMissingKeys(t *Type, keys, values [][]byte, fields []*Field) (cause string) {
 	var absent, gaps []string
 	// A misspelt field must stop the file, and not make every record fail or be skipped.
-	mayFail := f.r.failsUnfit || len(f.r.rowRules) > 0
+	mayFail := f.reader.failsUnfit || len(f.reader.rowRules) > 0
 	for i := range t.Fields {
 		field := &t.Fields[i]
+		if !f.expectsKey(field) || slices.Contains(fields, field) {
+			continue
+		}
 		switch name := cmp.Or(field.Tag, field.Name); {
-		// The field needs no key, or has one.
-		case !f.awaitsKey(field) || slices.Contains(fields, field):
 		case (mayFail || !field.needsKey()) && !f.hasKeyAnywhere(t, field):
 			absent = append(absent, name)
 		case field.needsKey():
 			gaps = append(gaps, name)
 		}
 	}
-	// fillsNone means that the first record has keys, but none of them fills a field.
-	fillsNone := !f.begun && len(f.path) == 0 && len(keys) > 0 && len(t.Fields) > 0 && !slices.ContainsFunc(fields, func(f *Field) bool { return f != nil })
+	isFirstRecord := !f.hasConverted && len(f.path) == 0
+	fillsNone := isFirstRecord && len(keys) > 0 && len(t.Fields) > 0 && !fillsAny(fields)
+	// Even a struct with only optional fields does not fit a file that fills none of them.
 	if fillsNone && len(absent)+len(gaps) == 0 && !f.hasPrivateKey(f.record.JSON, t) && !f.hasKeyAnywhere(t, nil) {
 		absent = t.Names()
 	}
 	if len(absent)+len(gaps) == 0 {
 		return ""
 	}
-	names, list := keysOf(joinMembers([]byte("{}"), keys, values))
+	names, listKey := keysOf(joinMembers([]byte("{}"), keys, values))
 	missing := slices.Concat(absent, gaps)
-	cause = fmt.Sprintf("does not fit%s: %s; %s", f.where(), t.describeLack("key", missing, names), f.zeroAdvice(missing...))
-	if fillsNone && list != "" {
-		cause = fmt.Sprintf("does not fit: %s; if the records are the list under %s, give farm only this list, as with jq", t.describeLack("key", missing, names), quote(list))
+	cause = fmt.Sprintf("does not fit%s: %s; %s", f.where(), t.describeMissing("key", missing, names), f.zeroAdvice(missing...))
+	mayWrapRecords := fillsNone && listKey != "" // as in {"items": [...]}
+	if mayWrapRecords {
+		cause = fmt.Sprintf("does not fit: %s; if the records are the list under %s, give farm only this list, as with jq", t.describeMissing("key", missing, names), quote(listKey))
 	}
-	if len(absent) > 0 || (fillsNone && list != "") {
-		f.fileErr = at(f.record.Line, "%s", cause)
+	if len(absent) > 0 || mayWrapRecords {
+		f.fileErr = errorAt(f.record.Line, "%s", cause)
 	}
 	return cause
 }
@@ -219,16 +227,16 @@ func (f *fitter) checkSettable(t *Type, key string) {
 	if len(t.Private)+len(t.Hidden) == 0 || f.fillsPrivate(t, key) {
 		return
 	}
-	if why := t.unsettable(key); why != "" {
-		f.fileErr = at(f.record.Line, "has the key %s, but %s", quote(key), why)
+	if why := t.whyUnsettable(key); why != "" {
+		f.fileErr = errorAt(f.record.Line, "has the key %s, but %s", quote(key), why)
 	}
 }
 
-// settle records that some object of the file has a key for a field, so the field is not misspelt.
-func (f *fitter) settle(t *Type, field *Field) {
-	if !f.settled[field] {
-		f.settled[field] = true
-		delete(f.known, &t.Fields[0]) // the fast path's cache still awaits this field
+// markPresent records that some object has a key for a field, so the field is not misspelt.
+func (f *fitter) markPresent(t *Type, field *Field) {
+	if !f.checkedFields[field] {
+		f.checkedFields[field] = true
+		delete(f.known, &t.Fields[0]) // the fast path's cache still expects this field
 	}
 }
 
@@ -236,17 +244,22 @@ func (f *fitter) settle(t *Type, field *Field) {
 // has a key for a field. A nil field stands for any field of the struct. The answer is always yes
 // for a type that %load has inferred, because its fields can come from other files.
 func (f *fitter) hasKeyAnywhere(t *Type, field *Field) bool {
-	isKnown := f.settled[field] || f.r.survey != nil
-	hasKey := isKnown || f.search(func(object []byte) bool {
+	isKnown := f.checkedFields[field] || f.reader.survey != nil
+	hasKey := isKnown || f.searchAhead(func(object []byte) bool {
 		if object[0] != '{' {
 			return false
 		}
 		keys, _ := keysOf(object)
+		// Leave out keys such as _id, which assignFields would give to the field ID.
 		keys = slices.DeleteFunc(keys, func(key string) bool { return t.field(key) == nil && t.similarField(key) == nil })
-		return slices.ContainsFunc(t.assign(keys), func(other *Field) bool { return other != nil && (field == nil || other == field) })
+		fields := t.assignFields(keys)
+		if field == nil {
+			return fillsAny(fields)
+		}
+		return slices.Contains(fields, field)
 	})
 	if hasKey && field != nil {
-		f.settle(t, field)
+		f.markPresent(t, field)
 	}
 	return hasKey
 }

@@ -17,11 +17,11 @@ import (
 // note.
 const maxFitNotes = 20
 
-// step leads from a list or object to one of its members.
-type step struct {
+// pathStep leads from a list or object to one of its members.
+type pathStep struct {
 	key     []byte // nil for an element
-	index   int
-	isField bool
+	index   int    // position of the member
+	isField bool   // the object is for a struct
 	similar *Field // the field, if the key has only the same words
 }
 
@@ -36,13 +36,15 @@ func (f *fitter) fit(value []byte, t *Type) []byte {
 	case t.mayRefuse(value) && f.maySkipKey():
 		f.skipNote = uncheckedKeyNote
 		return nil
-	case f.hasPositions && t.method == textMethod && !t.isImported(): // yaegi ignores the method, and reads the underlying type
+	// An input of a job may be for a cell. yaegi ignores UnmarshalText of the user's types, and
+	// reads the underlying type.
+	case f.hasPositions && t.method == unmarshalTextMethod && !t.isImported():
 		return nil
-	case t.Kind == Any, t.Kind == Other, t.takesJSON():
+	case t.Kind == Any, t.Kind == Other, t.readsOwnJSON():
 		return nil
 	case isNull(value):
 		return f.fitNull(t)
-	case t.Kind == Bytes && (value[0] != '[' || f.partial), t.Quoted:
+	case t.Kind == Bytes && (value[0] != '[' || f.partial), t.Quoted: // the JSON is wrapped in a string
 		if f.maySkipKey() && !t.readsEncoded(value) {
 			f.skipNote = unfitKeyNote
 		}
@@ -50,11 +52,11 @@ func (f *fitter) fit(value []byte, t *Type) []byte {
 			f.reportUnreadable(value, t, nil)
 		}
 		return nil
-	case value[0] == '{', value[0] == '[':
+	case isNested(value):
 		return f.fitMembers(value, t)
-	case t.Kind.scalar():
+	case t.Kind.isScalar():
 		converted, err := f.fitScalar(value, t)
-		if converted == nil && (err != nil || !t.reads(value) || t.overflows(value)) {
+		if converted == nil && (err != nil || !t.readsAsIs(value) || t.overflows(value)) {
 			f.reportUnreadable(value, t, err)
 		}
 		return converted
@@ -68,6 +70,7 @@ func (f *fitter) fit(value []byte, t *Type) []byte {
 func (f *fitter) fitNull(t *Type) []byte {
 	switch {
 	case t.takesEmpty(): // the type has a value for null
+		return nil
 	case f.partial:
 		f.noteAt("has null%s, which %s gets as the zero value; use *%[2]s, which is nil for missing values", t.Name)
 	case len(f.path) > 0:
@@ -80,41 +83,45 @@ func (f *fitter) fitNull(t *Type) []byte {
 func (f *fitter) fitMembers(value []byte, t *Type) []byte {
 	var keys, values [][]byte
 	for key, member := range members(value) {
-		keys, values = append(keys, key), append(values, member)
+		keys = append(keys, key)
+		values = append(values, member)
 	}
-	if value[0] == '[' && t.resizes(len(values)) && f.partial {
-		f.noteAt("has a list%s of another length than %s, which "+resizeRemark, t.Name)
-	} else if err := t.checkLength(len(values)); err != nil && value[0] == '[' {
-		return f.refuse(t, fmt.Sprintf("cannot be read%s: %v", f.where(), err))
+	isObject := value[0] == '{'
+	if !isObject && t.lengthDiffers(len(values)) {
+		if f.partial {
+			f.noteAt("has a list%s of another length than %s, which "+resizeRemark, t.Name)
+		} else if err := t.checkLength(len(values)); err != nil {
+			return f.refuse(t, fmt.Sprintf("cannot be read%s: %v", f.where(), err))
+		}
 	}
-	if !t.takesMembers(value[0] == '{', len(values)) {
+	if !t.takesMembers(isObject, len(values)) {
 		f.reportUnreadable(value, t, nil)
 	}
-	var fields []*Field
+	var fields []*Field // for each key; nil unless the value is the object of a struct
 	changed := false
-	if t.Kind == Struct && !t.Tuple && value[0] == '{' {
+	if t.Kind == Struct && !t.Tuple && isObject {
 		fields = f.fieldsFor(t, keys)
 		if cause := f.checkKeys(t, keys, values, fields); cause != "" {
 			return f.refuse(t, cause)
 		}
 	}
-	if t.Kind == Map && value[0] == '{' && !f.partial && t.Elem.isOmittedFromMaps() {
+	if t.Kind == Map && isObject && !f.partial && t.Elem.isOmittedFromMaps() {
 		all := len(keys)
 		keys, values = f.withoutGaps(keys, values, t.Elem)
 		changed = len(keys) < all
 	}
 	for i, key := range keys {
 		var inner *Type
-		next := step{key: key, index: i, isField: fields != nil}
+		next := pathStep{key: key, index: i, isField: fields != nil}
 		switch {
 		case fields == nil:
-			inner, _ = t.part(i, key)
+			inner, _ = t.memberType(i, key)
 		case fields[i] != nil:
 			inner = fields[i].Type
-			if name := keyText(key); !fields[i].accepts(name) {
+			if name := unquote(key); !fields[i].hasName(name) {
 				next.similar = fields[i]
 			}
-		case f.strict && t.field(keyText(key)) == nil && !f.fillsPrivate(t, keyText(key)):
+		case f.strict && t.field(unquote(key)) == nil && !f.fillsPrivate(t, unquote(key)):
 			f.reportFailure(fmt.Sprintf("has the key %s%s, for which %s has no field", shorten(key), f.where(), t.Name))
 		default:
 			f.hasUnreadKey = true
@@ -122,10 +129,12 @@ func (f *fitter) fitMembers(value []byte, t *Type) []byte {
 		f.path = append(f.path, next)
 		converted, isRead := f.fitMember(values[i], inner, next.similar)
 		if converted != nil {
-			values[i], changed = converted, true
+			values[i] = converted
+			changed = true
 		}
 		if isRead && next.similar != nil {
-			keys[i], changed = appendText(nil, next.similar.Name), true
+			keys[i] = appendText(nil, next.similar.Name)
+			changed = true
 		}
 		f.path = f.path[:len(f.path)-1]
 	}
@@ -185,59 +194,60 @@ func (f *fitter) fieldsFor(t *Type, keys [][]byte) []*Field {
 	}
 	names := make([]string, len(keys))
 	for i, key := range keys {
-		names[i] = keyText(key)
+		names[i] = unquote(key)
 	}
-	fields := t.assign(names)
+	fields := t.assignFields(names)
 	for i, name := range names {
 		if fields[i] == nil { // a later key with the name of a field replaces its value
 			fields[i] = t.field(name)
 		}
 	}
+	// Take back the matches by words alone that takesSimilar does not allow.
 	for i, name := range names {
 		if t.field(name) == nil && !f.takesSimilar(t, name, names) {
 			fields[i] = nil
 		}
 	}
-	f.assigned[id] = assignment{slices.Clone(keys), fields}
+	f.assigned[id] = assignment{keys: slices.Clone(keys), fields: fields}
 	if f.partial {
 		f.noteLacking(t, names, fields)
 	}
 	return fields
 }
 
-// awaitsKey reports whether an object that lacks the key for a field may need an error or a note.
-func (f *fitter) awaitsKey(field *Field) bool {
+// expectsKey reports whether an object that lacks the key for a field may need an error or a note.
+func (f *fitter) expectsKey(field *Field) bool {
 	if f.partial {
-		return !field.Type.mayBeNull() && !field.Type.takesJSON() && !field.behindPointer && !f.settled[field]
+		return !field.Type.mayBeNull() && !field.Type.readsOwnJSON() && !field.behindPointer && !f.checkedFields[field]
 	}
-	return field.needsKey() || (!field.isOptional() && !f.settled[field])
+	return field.needsKey() || (!field.isOptional() && !f.checkedFields[field])
 }
 
 // noteLacking reports the fields that stay zero because the current object has no key for them,
 // each only once. filled has the field for each of the keys, or nil.
 func (f *fitter) noteLacking(t *Type, keys []string, filled []*Field) {
-	fillsNone := len(keys) > 0 && !slices.ContainsFunc(filled, func(field *Field) bool { return field != nil })
-	isInObject := slices.ContainsFunc(f.path, func(s step) bool { return s.key != nil })
+	fillsNone := len(keys) > 0 && !fillsAny(filled)
+	isInObject := slices.ContainsFunc(f.path, func(s pathStep) bool { return s.key != nil })
 	if fillsNone && !isInObject { // noteKeys reports it
 		return
 	}
 	var names []string
 	for i := range t.Fields {
-		if field := &t.Fields[i]; f.awaitsKey(field) && !slices.Contains(filled, field) {
-			f.settled[field] = true
+		if field := &t.Fields[i]; f.expectsKey(field) && !slices.Contains(filled, field) {
+			f.checkedFields[field] = true
 			names = append(names, quote(cmp.Or(field.Tag, field.Name)))
 		}
 	}
 	if len(names) == 0 {
 		return
 	}
-	delete(f.known, &t.Fields[0]) // the fast path's cache still awaits these fields
+	delete(f.known, &t.Fields[0]) // the fast path's cache still expects these fields
 	remark := "has no key " + listFirst(names) + f.where() + ", and such a field gets the zero value; use a pointer, which is nil for missing values"
 	if slices.Contains(filled, nil) {
 		remark += "; the keys are " + quote(strings.Join(keys, ", "))
 	}
-	// place(false) has no indexes, so all elements of a list share one note.
-	f.noteOnce(f.place(false)+names[0], remark)
+	// A place has no indexes, so all elements of a list share one note.
+	f.noteOnce(f.place()+names[0], remark)
 }
 
 // similarKey is a key that has only the same words as a field.
@@ -269,25 +279,25 @@ func (t *Type) similarField(key string) *Field {
 // if this object, whose keys are given, or an earlier one also has the field's own key: created_at
 // beside CreatedAt means something else.
 func (f *fitter) takesSimilar(t *Type, name string, keys []string) bool {
-	key := similarKey{t.similarField(name), name}
+	key := similarKey{field: t.similarField(name), name: name}
 	use, isKnown := f.similar[key]
 	isFull := !isKnown && len(f.similar) == MaxColumns
 	if key.field == nil || use == keyDistinct || isFull {
 		return false
 	}
-	own := slices.IndexFunc(keys, key.field.accepts)
-	if own < 0 {
+	exact := slices.IndexFunc(keys, key.field.hasName)
+	if exact < 0 {
 		f.similar[key] = keyFills
 		return true
 	}
 	f.similar[key] = keyDistinct
 	if use == keyFills {
 		cause := fmt.Sprintf("has both %s and %s, but in earlier records farm has read %[2]s as the field %s; if they differ, give %[2]s a field of its own",
-			quote(keys[own]), quote(name), key.field.Name)
+			quote(keys[exact]), quote(name), key.field.Name)
 		if f.partial {
-			f.r.note("%s %s", f.subject(), cause)
+			f.reader.note("%s %s", f.subject(), cause)
 		} else {
-			f.fileErr = at(f.record.Line, "%s", cause)
+			f.fileErr = errorAt(f.record.Line, "%s", cause)
 		}
 	}
 	return false
@@ -296,17 +306,17 @@ func (f *fitter) takesSimilar(t *Type, name string, keys []string) bool {
 // fitScalar is like fit for a text, number or bool. The error tells why the value has no
 // conversion.
 func (f *fitter) fitScalar(value []byte, t *Type) ([]byte, error) {
-	isMissing := t.Kind != String && len(f.conv.missing) > 0 && f.conv.lacks(CellOf(value), t)
+	isMissing := t.Kind != String && len(f.conv.missing) > 0 && f.conv.isMissingCell(CellOf(value), t)
 	needsUnit := f.needsUnit(value, t)
-	if !isMissing && !needsUnit && t.reads(value) {
+	if !isMissing && !needsUnit && t.readsAsIs(value) {
 		return nil, nil
 	}
-	place, cell := f.place(false), CellOf(value)
+	place, cell := f.place(), CellOf(value)
 	s := f.styles[place]
 	if t.Kind == Time && s.dates == 0 && f.conv.needsOrder(cell.Text) {
-		s = f.lookAhead(place)
+		s = f.findDateOrder(place)
 	}
-	f.conv.use(s)
+	f.conv.setStyle(s)
 	// A plain number in JSON counts nanoseconds, as encoding/json writes a time.Duration.
 	cell.Nanoseconds = !needsUnit
 	out, err := f.conv.appendCell(nil, cell, t)
@@ -322,8 +332,8 @@ func (f *fitter) fitScalar(value []byte, t *Type) ([]byte, error) {
 	return nil, err
 }
 
-// reads reports whether a function reads a text, number or bool into the type without a conversion.
-func (t *Type) reads(value []byte) bool {
+// readsAsIs reports whether the type takes a text, number or bool without a conversion.
+func (t *Type) readsAsIs(value []byte) bool {
 	isText := value[0] == '"'
 	switch t.Kind {
 	case String:
@@ -331,7 +341,7 @@ func (t *Type) reads(value []byte) bool {
 	case Bool:
 		return value[0] == 't' || value[0] == 'f'
 	case Integer:
-		return isJSONNumber(value) && !slices.ContainsFunc(value[1:], func(c byte) bool { return !digit(c) })
+		return isJSONNumber(value) && !slices.ContainsFunc(value[1:], func(c byte) bool { return !isDigit(c) }) // only digits after the sign
 	case Time:
 		return new(time.Time).UnmarshalJSON(value) == nil
 	case List, Map, Struct:
@@ -342,57 +352,63 @@ func (t *Type) reads(value []byte) bool {
 	return isJSONNumber(value) || isDigits || isNotFiniteJSON(value)
 }
 
-// lookAhead returns the style that the dates at a place have in the current record and the next
-// ones.
-func (f *fitter) lookAhead(place string) (s style) {
+// findDateOrder returns the style that the dates at a place have in the current record and the next
+// ones. It searches each place only once.
+func (f *fitter) findDateOrder(place string) (s style) {
 	if f.searched[place] {
 		return s
 	}
 	f.searched[place] = true
-	f.search(func(value []byte) bool {
+	f.searchAhead(func(value []byte) bool {
 		s.learnOrder(CellOf(value).Text)
 		return s.dates != 0
 	})
 	return s
 }
 
-// search reports whether found accepts a value at the current place, in the current record or in
-// the next ones.
-func (f *fitter) search(found func(value []byte) bool) bool {
-	isFound := searchAt(f.record.JSON, f.path, found)
-	for n, size := 0, 0; !isFound && size < maxLookahead && (n < len(f.held) || f.hold()); n++ {
+// searchAhead reports whether matches accepts a value at the current place, in the current record
+// or in the next ones.
+func (f *fitter) searchAhead(matches func(value []byte) bool) bool {
+	isFound := searchAt(f.record.JSON, f.path, matches)
+	size := 0
+	for n := 0; !isFound && size < maxLookahead; n++ {
+		if n == len(f.held) && !f.readAhead() {
+			break
+		}
 		size += len(f.held[n].JSON)
-		isFound = searchAt(f.held[n].JSON, f.path, found)
+		isFound = searchAt(f.held[n].JSON, f.path, matches)
 	}
 	return isFound
 }
 
-// searchAt calls found with the values at a path, in all elements of the lists and maps on the way.
-// It reports whether any call has returned true.
-func searchAt(value []byte, path []step, found func(value []byte) bool) (isFound bool) {
+// searchAt calls matches with the values at a path, in all elements of the lists and maps on the
+// way. It reports whether any call has returned true.
+func searchAt(value []byte, path []pathStep, matches func(value []byte) bool) (isFound bool) {
 	if len(path) == 0 {
-		return found(value)
+		return matches(value)
 	}
 	for key, member := range members(value) {
 		if !path[0].isField || bytes.Equal(key, path[0].key) {
-			isFound = searchAt(member, path[1:], found) || isFound
+			isFound = searchAt(member, path[1:], matches) || isFound
 		}
 	}
 	return isFound
 }
 
-// place describes the current part of the record, as in [3].price. Unless exact is set, it is the
-// same for all elements of a list or map.
-func (f *fitter) place(exact bool) string {
+// place describes the current part of the record without indexes and keys of maps, as in [].price.
+func (f *fitter) place() string { return f.formatPath(false) }
+
+// formatPath describes f.path, as in [3].price if exact is set, and else as in [].price.
+func (f *fitter) formatPath(exact bool) string {
 	var b strings.Builder
 	for _, s := range f.path {
 		switch {
 		case s.isField:
-			b.WriteString("." + keyText(s.key))
+			b.WriteString("." + unquote(s.key))
 		case !exact:
 			b.WriteString("[]")
 		case s.key != nil:
-			b.WriteString("[" + keyText(s.key) + "]")
+			b.WriteString("[" + unquote(s.key) + "]")
 		default:
 			fmt.Fprintf(&b, "[%d]", s.index)
 		}
@@ -403,7 +419,7 @@ func (f *fitter) place(exact bool) string {
 // noteAt adds a remark about the current part of the record, unless its place has one with this
 // format. The first verb of the format gets the place.
 func (f *fitter) noteAt(format string, about any) {
-	if key := format + f.place(false); !f.noted[key] {
+	if key := format + f.place(); !f.noted[key] {
 		f.noteOnce(key, fmt.Sprintf(format, f.where(), about))
 	}
 }
@@ -414,11 +430,12 @@ func (f *fitter) noteOnce(key, remark string) {
 		return
 	}
 	f.noted[key] = true
+	// The first note beyond the limit only says that there are more.
 	if len(f.noted) > maxFitNotes {
-		f.r.note("further fields get null, no value or values that cannot be converted, from %s on", f.position())
+		f.reader.note("further fields get null, no value or values that cannot be converted, from %s on", f.position())
 		return
 	}
-	f.r.note("%s %s", f.subject(), remark)
+	f.reader.note("%s %s", f.subject(), remark)
 }
 
 // where returns the words for the current part of the record, after a space. They are empty for the
@@ -427,5 +444,5 @@ func (f *fitter) where() string {
 	if len(f.path) == 0 {
 		return ""
 	}
-	return " at " + quote(f.place(true))
+	return " at " + quote(f.formatPath(true))
 }

@@ -56,8 +56,10 @@ func replaceFormulas(text string, replace func(part string) string) string {
 		}
 		part := text[:end]
 		start := strings.TrimLeftFunc(part, func(r rune) bool { return isIgnored(r) || (r == '"' && !isFirst) })
-		isWholeCell := !isFirst || end == len(text) // with the right separator, -1;2 is one cell and no number
-		if hasFormulaSign(start) && !(isWholeCell && signedNumber().MatchString(start)) {
+		// A signed number is harmless if it fills its cell. The first part of -1;2 may not: a
+		// spreadsheet that splits at commas reads the whole text as one formula.
+		isWholeCell := !isFirst || end == len(text)
+		if hasFormulaSign(start) && (!isWholeCell || !signedNumber().MatchString(start)) {
 			part = replace(part)
 		}
 		out.WriteString(part)

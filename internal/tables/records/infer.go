@@ -48,56 +48,58 @@ type Inference struct {
 	// Notes has remarks for the user, after a call of Infer.
 	Notes []string
 
-	emptied []string // the quoted names of the columns in which a stored null becomes an empty text
-	// the quoted names of the columns that are text only because they are text in Earlier
-	texts []string
-	kept  []string // describes the fields whose names follow from Earlier, and not from the order of the columns
+	emptiedColumns  []string // the quoted names of the columns in which a stored null becomes an empty text
+	keptTextColumns []string // the quoted names of the columns that are text only because they are text in Earlier
+	keptNames       []string // describes the fields whose names follow from Earlier, and not from the order of the columns
 }
 
 // Infer returns the source of a type for valid JSON. If that is a list of structs, it returns the
 // struct and reports true, so that the caller can give it a name.
 func (in *Inference) Infer(value json.RawMessage) (source string, isRow bool) {
 	source, isRow = in.rootType(trimBlank(value))
-	if len(in.emptied) > 0 {
-		in.Notes = append(in.Notes, inColumns(in.emptied)+"null becomes an empty text; declare a *string to keep it")
+	if len(in.emptiedColumns) > 0 {
+		in.Notes = append(in.Notes, inColumns(in.emptiedColumns)+"null becomes an empty text; declare a *string to keep it")
 	}
-	if len(in.texts) > 0 {
-		in.Notes = append(in.Notes, inColumns(in.texts)+"the values stay text, as in the last load; declare the variable to get another type")
+	if len(in.keptTextColumns) > 0 {
+		in.Notes = append(in.Notes, inColumns(in.keptTextColumns)+"the values stay text, as in the last load; declare the variable to get another type")
 	}
-	if len(in.kept) > 0 {
-		in.Notes = append(in.Notes, "as in the last load, "+listFirst(in.kept)+"; a new namespace would number the fields in the order of the columns, so declare the type yourself")
+	if len(in.keptNames) > 0 {
+		in.Notes = append(in.Notes, "as in the last load, "+listFirst(in.keptNames)+"; a new namespace would number the fields in the order of the columns, so declare the type yourself")
 	}
 	return source, isRow
 }
 
-// rootType is Infer without its last remarks.
+// rootType returns the results of Infer, and leaves the remarks about single columns to it.
 func (in *Inference) rootType(value []byte) (source string, isRow bool) {
 	if value[0] != '[' {
-		return in.typeOf([][]byte{value}, place{earlier: in.Earlier}), false
+		return in.typeOf([][]byte{value}, valueSite{earlier: in.Earlier}), false
 	}
-	at := place{depth: 1, earlier: elementOf(in.Earlier)}
+	site := valueSite{depth: 1, earlier: elemType(in.Earlier)}
 	if in.Table != nil {
 		in.Notes = in.Table.decide()
-		at.row, at.cell, at.stated = true, true, in.Table.stated(valueColumn)
+		// The elements are rows if they are objects, and otherwise the cells of the only column.
+		site.areRows, site.areCells = true, true
+		site.stated = in.Table.stated(valueColumn)
 	}
-	element := in.typeOf(elementsOf([][]byte{value}), at)
+	element := in.typeOf(elementsOf([][]byte{value}), site)
 	if strings.HasPrefix(element, "struct") {
 		return element, true
 	}
 	return "[]" + element, false
 }
 
-// place describes where in the data some values are.
-type place struct {
-	key     string     // the column or key
-	stated  *Schema    // the type that the file gives to the values; nil: none
-	earlier types.Type // the part of Inference.Earlier for the values; nil: none
-	depth   int
-	absent  bool // some objects lack the key
-	row     bool // the values are the rows of a table
-	cell    bool // the values are the cells of a column
+// valueSite describes where in the data some values are.
+type valueSite struct {
+	key               string     // the column or key
+	stated            *Schema    // the type that the file gives to the values; nil: none
+	earlier           types.Type // the part of Inference.Earlier for the values; nil: none
+	depth             int        // number of the lists and objects around the values
+	isSometimesAbsent bool       // some objects lack the key
+	areRows           bool       // the values are the rows of a table
+	areCells          bool       // the values are the cells of a column
 }
 
+// elementsOf returns the values of the members of all the given lists and objects.
 func elementsOf(values [][]byte) (elements [][]byte) {
 	for _, value := range values {
 		for _, element := range members(value) {
@@ -108,37 +110,39 @@ func elementsOf(values [][]byte) (elements [][]byte) {
 }
 
 // typeOf returns the type that holds all values.
-func (in *Inference) typeOf(values [][]byte, at place) string {
+func (in *Inference) typeOf(values [][]byte, site valueSite) string {
 	present := slices.DeleteFunc(slices.Clone(values), func(v []byte) bool {
-		return string(v) == "null" || at.cell && v[0] == '"' && strings.TrimSpace(keyText(v)) == ""
+		isBlankCell := site.areCells && isJSONText(v) && strings.TrimSpace(unquote(v)) == ""
+		return string(v) == "null" || isBlankCell
 	})
 	allBegin := func(c byte) bool { return !slices.ContainsFunc(present, func(v []byte) bool { return v[0] != c }) }
-	earlier, wasPointer := withoutPointer(at.earlier)
-	source := in.statedType(present, at)
+	earlier, wasPointer := withoutPointer(site.earlier)
+	source := in.statedType(present, site)
 	switch {
-	case source != "": // the file states the type
+	case source != "": // the file states the type, so only the pointer is open
 	case len(present) == 0 && earlier != nil:
 		source = types.TypeString(earlier, func(p *types.Package) string { return in.Qualify(p.Path()) })
-	case len(present) == 0 && at.cell && len(values) > 0:
+	case len(present) == 0 && site.areCells && len(values) > 0:
 		return "string"
-	case len(present) == 0 || at.depth > maxInferredDepth:
+	case len(present) == 0 || site.depth > maxInferredDepth:
 		return "any"
 	case allBegin('['):
-		return "[]" + in.typeOf(elementsOf(present), place{key: at.key, stated: at.stated.member(""), earlier: elementOf(earlier), depth: at.depth + 1})
+		return "[]" + in.typeOf(elementsOf(present), valueSite{key: site.key, stated: site.stated.member(""), earlier: elemType(earlier), depth: site.depth + 1})
 	case allBegin('{'):
-		source = in.objectType(present, at)
-	case slices.ContainsFunc(present, func(v []byte) bool { return v[0] == '[' || v[0] == '{' }):
+		source = in.objectType(present, site)
+	case slices.ContainsFunc(present, isNested): // a mixture of shapes
 		return "any"
-	case at.cell:
-		source = in.columnType(at.key, earlier)
+	case site.areCells:
+		source = in.columnType(site.key, earlier)
 	default:
 		present = in.withoutMissing(present)
 		source = in.scalarType(present, earlier)
 	}
-	isTextColumn := at.cell && source == "string"
+	// Use a pointer if some values are missing, unless the type can show that by itself.
+	isTextColumn := site.areCells && source == "string"
 	holdsMissing := source == "any" || strings.HasPrefix(source, "[]") || strings.HasPrefix(source, "map[") || isTextColumn
-	hasGaps := at.cell && in.Table.hasGaps(at.key)
-	lacksValues := wasPointer || at.absent || hasGaps || len(present) < len(values)
+	hasGaps := site.areCells && in.Table.hasGaps(site.key)
+	lacksValues := wasPointer || site.isSometimesAbsent || hasGaps || len(present) < len(values)
 	if lacksValues && !holdsMissing {
 		return "*" + source
 	}
@@ -153,7 +157,7 @@ func (in *Inference) columnType(column string, earlier types.Type) string {
 	if source == "string" || !isBasic(earlier, types.String) || in.Table.usesFlag(column) {
 		return source
 	}
-	in.texts = append(in.texts, strconv.Quote(cmp.Or(column, valueColumn)))
+	in.keptTextColumns = append(in.keptTextColumns, strconv.Quote(cmp.Or(column, valueColumn)))
 	return "string"
 }
 
@@ -164,12 +168,12 @@ func (in *Inference) withoutMissing(values [][]byte) [][]byte {
 		return values
 	}
 	conv := &converter{missing: in.Missing}
-	others := slices.DeleteFunc(slices.Clone(values), func(v []byte) bool { return conv.lacks(CellOf(v), &Type{Kind: Float}) })
+	others := slices.DeleteFunc(slices.Clone(values), func(v []byte) bool { return conv.isMissingCell(CellOf(v), &Type{Kind: Float}) })
 	var classes scalarClass
 	for _, value := range others {
 		classes |= in.classOf(value)
 	}
-	isNumeric := classes != 0 && classes&^numberClasses == 0
+	isNumeric := classes != 0 && classes.isSubsetOf(numberClasses)
 	if isNumeric || classes == boolClass || classes == timeClass {
 		return others
 	}
@@ -178,19 +182,19 @@ func (in *Inference) withoutMissing(values [][]byte) [][]byte {
 
 // statedType returns the type that the schema of a Parquet file gives to scalars. It returns "" if
 // there is no schema, or if the values must decide.
-func (in *Inference) statedType(values [][]byte, at place) string {
-	if at.stated == nil {
+func (in *Inference) statedType(values [][]byte, site valueSite) string {
+	if site.stated == nil {
 		return ""
 	}
 	all := func(fits func(value []byte) bool) bool {
 		return !slices.ContainsFunc(values, func(v []byte) bool { return !fits(v) })
 	}
-	switch k := at.stated.Kind; {
+	switch k := site.stated.Kind; {
 	case k == Float && all(func(v []byte) bool { return isJSONNumber(v) || isNotFiniteJSON(v) }):
 		return "float64"
 	case k == Time && all(isJSONTime):
 		return in.exactType(timeClass, nil)
-	case k == Bytes && at.stated.Unmarked && all(isBase64Text):
+	case k == Bytes && site.stated.Unmarked && all(isBase64Text):
 		return "string"
 	case k == Bytes && all(isJSONText):
 		return "[]byte"
@@ -221,62 +225,62 @@ func isNotFiniteJSON(value []byte) bool {
 }
 
 // objectType returns a struct for objects, or a map if their keys seem to be data.
-func (in *Inference) objectType(objects [][]byte, at place) string {
+func (in *Inference) objectType(objects [][]byte, site valueSite) string {
 	var keys []string
 	byKey := map[string][][]byte{}
 	for _, object := range objects {
 		for key, value := range members(object) {
-			name := keyText(key)
+			name := unquote(key)
 			if byKey[name] == nil {
 				keys = append(keys, name)
 			}
 			byKey[name] = append(byKey[name], value)
 		}
 	}
-	isData := func(key string) bool { return key == "" || !at.row && digit(key[0]) }
-	all := elementsOf(objects)
+	isData := func(key string) bool { return key == "" || (!site.areRows && isDigit(key[0])) }
+	allValues := elementsOf(objects)
 	// An object at the top with only numbers, such as counts by word, is a map too.
-	alike := at.depth == 0 && !slices.ContainsFunc(all, func(v []byte) bool { return !isJSONNumber(v) })
-	if len(keys) == 0 || len(keys) > maxInferredFields || slices.ContainsFunc(keys, isData) || alike {
-		inner := place{key: at.key, earlier: elementOf(at.earlier), depth: at.depth + 1, cell: at.row}
-		if at.stated.is(Map) {
-			inner.stated = at.stated.Elem
+	hasOnlyNumbers := site.depth == 0 && !slices.ContainsFunc(allValues, func(v []byte) bool { return !isJSONNumber(v) })
+	if len(keys) == 0 || len(keys) > maxInferredFields || slices.ContainsFunc(keys, isData) || hasOnlyNumbers {
+		inner := valueSite{key: site.key, earlier: elemType(site.earlier), depth: site.depth + 1, areCells: site.areRows}
+		if site.stated.is(Map) {
+			inner.stated = site.stated.Elem
 		}
-		source := "map[string]" + in.typeOf(all, inner)
-		if at.row && len(keys) > maxInferredFields {
+		source := "map[string]" + in.typeOf(allValues, inner)
+		if site.areRows && len(keys) > maxInferredFields {
 			in.Notes = append(in.Notes, fmt.Sprintf(wideRemark, len(keys), maxInferredFields, source))
 		}
 		return source
 	}
 	var source strings.Builder
 	source.WriteString("struct {\n")
-	earlier := fieldsByColumn(at.earlier)
+	earlier := fieldsByColumn(site.earlier)
 	names := in.nameFields(keys, earlier)
 	for i, key := range keys {
 		values := byKey[key]
-		inner := place{key: key, stated: at.stated.member(key), depth: at.depth + 1, absent: len(values) < len(objects), cell: at.row}
-		if at.row {
+		inner := valueSite{key: key, stated: site.stated.member(key), depth: site.depth + 1, isSometimesAbsent: len(values) < len(objects), areCells: site.areRows}
+		if site.areRows {
 			inner.stated = in.Table.stated(key)
 		}
 		if earlier[key] != nil {
 			inner.earlier = earlier[key].Type()
 		}
-		field := in.typeOf(values, inner)
-		if at.row && field == "string" && in.Table.storesNull(key) {
-			in.emptied = append(in.emptied, strconv.Quote(key))
+		fieldType := in.typeOf(values, inner)
+		if site.areRows && fieldType == "string" && in.Table.storesNull(key) {
+			in.emptiedColumns = append(in.emptiedColumns, strconv.Quote(key))
 		}
-		fmt.Fprintf(&source, "%s %s%s\n", names[i], field, inferredTag(i, names, keys))
+		fmt.Fprintf(&source, "%s %s%s\n", names[i], fieldType, inferredTag(i, names, keys))
 	}
 	return source.String() + "}"
 }
 
-// nameFields returns the field name for each key. It records in in.kept each name that differs from
-// the one that a first load would have chosen.
+// nameFields returns the field name for each key. It records in in.keptNames each name that differs
+// from the one that a first load would have chosen.
 func (in *Inference) nameFields(keys []string, earlier map[string]*types.Var) []string {
 	names := fieldNames(keys, earlier)
 	for i, byOrder := range fieldNames(keys, nil) {
 		if names[i] != byOrder {
-			in.kept = append(in.kept, fmt.Sprintf("%s is the column %s", names[i], quote(keys[i])))
+			in.keptNames = append(in.keptNames, fmt.Sprintf("%s is the column %s", names[i], quote(keys[i])))
 		}
 	}
 	return names
@@ -292,7 +296,8 @@ func fieldNames(keys []string, earlier map[string]*types.Var) []string {
 	names := make([]string, len(keys))
 	for i, key := range keys {
 		if field := earlier[key]; field != nil && !taken[field.Name()] {
-			names[i], taken[field.Name()] = field.Name(), true
+			names[i] = field.Name()
+			taken[field.Name()] = true
 		}
 	}
 	for i, key := range keys {
@@ -326,13 +331,15 @@ func exportedName(key string) (name string) {
 func inferredTag(i int, names, keys []string) string {
 	key := keys[i]
 	tag := "json:" + strconv.Quote(key)
-	switch inJSON, _, hasComma := strings.Cut(key, ","); {
+	inJSON, _, hasComma := strings.Cut(key, ",")
+	switch {
 	case names[i] == key:
 		return ""
-	case key == "-":
+	case key == "-": // the tag "-" would hide the field
 		tag = `json:"-,"`
 	case hasComma: // a name in a json tag ends at a comma
 		tag = columnTag + ":" + strconv.Quote(key)
+		// The part before the comma also becomes the name in JSON, if it is valid and unique.
 		isShared := slices.ContainsFunc(keys, func(other string) bool { return other != key && strings.HasPrefix(other+",", inJSON+",") })
 		if jsonfields.IsValidKey(inJSON) && inJSON != "-" && !isShared && !slices.Contains(names, inJSON) {
 			tag = "json:" + strconv.Quote(inJSON) + " " + tag
@@ -344,15 +351,16 @@ func inferredTag(i int, names, keys []string) string {
 	return " " + strconv.Quote(tag)
 }
 
-func isJSONNumber(value []byte) bool { return value[0] == '-' || digit(value[0]) }
+func isJSONNumber(value []byte) bool { return value[0] == '-' || isDigit(value[0]) }
 
-// scalarClass is the kind of value that a cell or a scalar of JSON has.
+// scalarClass is the kind of value that a cell or a scalar of JSON has. Each class is a bit, so the
+// type also holds the set of the classes in a column.
 type scalarClass int
 
 const (
 	wholeClass    scalarClass = 1 << iota // a whole number that a float64 keeps
 	longClass                             // a longer one that fits an int
-	hugeClass                             // a still longer one
+	hugeClass                             // a number that neither an int nor a float64 keeps
 	fractionClass                         // any other number
 	boolClass
 	timeClass
@@ -361,9 +369,12 @@ const (
 	numberClasses = wholeClass | longClass | hugeClass | fractionClass
 )
 
+// isSubsetOf reports whether c has only classes of the other set.
+func (c scalarClass) isSubsetOf(other scalarClass) bool { return c&^other == 0 }
+
 // fitsNumber reports whether an int or a float64 keeps all values of these classes.
 func (c scalarClass) fitsNumber() bool {
-	return c&^(wholeClass|longClass) == 0 || c&^(wholeClass|fractionClass) == 0
+	return c.isSubsetOf(wholeClass|longClass) || c.isSubsetOf(wholeClass|fractionClass)
 }
 
 // exactType returns the type for a set of classes, or "" if no plain type keeps all their values.
@@ -372,9 +383,10 @@ func (c scalarClass) fitsNumber() bool {
 func (in *Inference) exactType(classes scalarClass, earlier types.Type) string {
 	switch {
 	case classes == 0: // no values
+		return ""
 	case classes == wholeClass && isBasic(earlier, types.Float64):
 		return "float64"
-	case classes&^(wholeClass|longClass) == 0:
+	case classes.isSubsetOf(wholeClass | longClass):
 		return "int"
 	case classes.fitsNumber():
 		return "float64"
@@ -397,7 +409,7 @@ func (in *Inference) scalarType(values [][]byte, earlier types.Type) string {
 		return "string"
 	case exact != "":
 		return exact
-	case classes&^numberClasses == 0:
+	case classes.isSubsetOf(numberClasses):
 		return in.Qualify("encoding/json") + ".Number"
 	case !slices.ContainsFunc(values, func(v []byte) bool { return v[0] != '"' }):
 		return "string"
@@ -410,13 +422,14 @@ func (in *Inference) classOf(value []byte) scalarClass {
 	if in.Dates == 0 || !isJSONText(value) {
 		return jsonClass(value)
 	}
-	text := strings.TrimSpace(keyText(value))
+	text := strings.TrimSpace(unquote(value))
 	if ordered, err := in.Dates.yearFirst(text); err == nil && ordered != text {
 		return timeClass
 	}
 	return jsonClass(value)
 }
 
+// jsonClass is classOf without the flag --dates.
 func jsonClass(value []byte) scalarClass {
 	switch text := string(value); {
 	case text == "true" || text == "false":
@@ -434,9 +447,11 @@ func jsonClass(value []byte) scalarClass {
 	return textClass
 }
 
-// numberClass returns the class of a number. A whole one has no separators.
+// numberClass returns the class of a number. Unless fraction is set, the text must be an integer
+// without separators of thousands.
 func numberClass(text string, fraction bool) scalarClass {
-	switch _, err := strconv.ParseInt(text, 10, 64); {
+	_, err := strconv.ParseInt(text, 10, 64)
+	switch {
 	case fraction:
 		return fractionClass
 	case len(strings.TrimPrefix(text, "-")) <= exactDigits:

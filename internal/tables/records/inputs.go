@@ -31,7 +31,7 @@ func (in Inputs) Next() (fitted, original json.RawMessage, err error) {
 }
 
 // Notes returns the remarks about the inputs so far. The list only grows.
-func (in Inputs) Notes() []string { return in.fitter.r.notes }
+func (in Inputs) Notes() []string { return in.fitter.reader.notes }
 
 // Failure returns the note about the first input that its function cannot read, or "".
 func (in Inputs) Failure() string { return in.fitter.failure }
@@ -54,7 +54,7 @@ func FitAll(inputs []json.RawMessage, t *Type) (fitted []json.RawMessage, notes 
 		input := rest[0]
 		rest = rest[1:]
 		return input, nil
-	}, t, false)
+	}, t, false /* strict */)
 	for range inputs {
 		input, _, err := in.Next()
 		if err != nil {
@@ -68,6 +68,7 @@ func FitAll(inputs []json.RawMessage, t *Type) (fitted []json.RawMessage, notes 
 	return fitted, notes
 }
 
+// inputScanner is the scanner of Inputs. The Line of each record is its position, from 0.
 type inputScanner struct {
 	read  func() (json.RawMessage, error)
 	count int

@@ -10,22 +10,23 @@ import (
 	"farm/internal/tables/scan"
 )
 
-// jsonReader reads JSON values.
+// jsonReader reads JSON values as they are, and decides about broken lines and about null. A fitter
+// converts the values for the type of the work.
 type jsonReader struct {
 	values  *scan.Values
-	r       *Reader
-	o       *ReaderOptions
-	records int
+	reader  *Reader
+	opts    *ReaderOptions
+	records int  // number of values so far
 	isArray bool // the latest record is an array at the top of the file
 	split   bool // the elements of the arrays at the top are the records
 }
 
 // openJSON returns the scanner of a file with the format JSON or Lines.
-func (r *Reader) openJSON(t *scan.Text, format Format, o *ReaderOptions) (scanner, error) {
-	j := &jsonReader{r: r, o: o}
-	j.split = j.isSequence(t, format)
-	hasLines := !j.split && cmp.Or(o.Format, FormatOf(r.name)) == Lines && !isIndented(t)
-	j.values = t.Values(j.split)
+func (r *Reader) openJSON(text *scan.Text, format Format, o *ReaderOptions) (scanner, error) {
+	j := &jsonReader{reader: r, opts: o}
+	j.split = j.splitsArray(text, format)
+	hasLines := !j.split && cmp.Or(o.Format, FormatOf(r.name)) == Lines && !isIndented(text)
+	j.values = text.Values(j.split)
 	j.values.HasLines = hasLines
 	j.values.Advice = func(line []byte) string { return formatAdvice(line, o.Type) }
 	if cmp.Or(o.JSONType, o.Type).Kind == Any {
@@ -39,17 +40,17 @@ func (r *Reader) openJSON(t *scan.Text, format Format, o *ReaderOptions) (scanne
 // isIndented reports whether the first line of a text only opens a value, as jq writes it.
 func isIndented(t *scan.Text) bool {
 	_, next := t.PeekPast(0, " \t\r{[") // the line can be the whole file
-	return next == '\n' || next == 0
+	return next == '\n' || next == 0    // 0 is the end of the text
 }
 
 func (j *jsonReader) next() (Record, error) {
 	for {
 		value, line, err := j.values.Next()
 		// In JSON Lines, a line that is not JSON spoils only one record, and the reading can go on.
-		if broken, ok := errors.AsType[scan.BrokenLineError](err); ok && !j.o.Partial {
+		if broken, ok := errors.AsType[scan.BrokenLineError](err); ok && !j.opts.Partial {
 			line, cause := broken.Line, broken.Err.Error()
-			if keep, _, err := j.r.settleUnfit(unfitRow, line, cause); keep || err != nil {
-				return Record{j.r.failedInput(j.o.Type, line, cause), line}, err
+			if keep, _, err := j.reader.applyRowRuleOrFail(unfitRow, line, cause); keep || err != nil {
+				return Record{JSON: j.reader.failedInput(j.opts.Type, line, cause), Line: line}, err
 			}
 			continue
 		}
@@ -59,14 +60,14 @@ func (j *jsonReader) next() (Record, error) {
 		j.records++
 		j.isArray = !j.split && value[0] == '['
 		if !isNull(value) || j.takesNull() {
-			return Record{value, line}, nil
+			return Record{JSON: value, Line: line}, nil
 		}
-		keep, fails, err := j.r.settleUnfit(emptyRow, line, "is null, as for a failed input of an earlier job")
+		keep, fails, err := j.reader.applyRowRuleOrFail(emptyRow, line, "is null, as for a failed input of an earlier job")
 		if fails {
-			value = j.r.failedInput(j.o.Type, line, "is null")
+			value = j.reader.failedInput(j.opts.Type, line, "is null")
 		}
 		if keep || err != nil {
-			return Record{value, line}, err
+			return Record{JSON: value, Line: line}, err
 		}
 	}
 }
@@ -75,60 +76,64 @@ func (j *jsonReader) next() (Record, error) {
 // has said so, or if the work can tell null from a value.
 func (j *jsonReader) takesNull() bool {
 	// --rows empty= decides. In an argument (Partial), null is always allowed.
-	if keep, hasRule := j.r.rowRules[emptyRow]; hasRule || j.o.Partial {
-		return keep || j.o.Partial
+	if keep, hasRule := j.reader.rowRules[emptyRow]; hasRule || j.opts.Partial {
+		return keep || j.opts.Partial
 	}
-	t := j.o.Type
-	if j.o.JSONType != nil && j.records == 1 && j.values.IsAtEnd() {
-		t = j.o.JSONType
+	t := j.opts.Type
+	// If null is the whole file, it stands for the whole value, which has the type JSONType.
+	if j.opts.JSONType != nil && j.records == 1 && j.values.IsAtEnd() {
+		t = j.opts.JSONType
 	}
-	return j.o.Command == nil && (t.mayBeNull() || t.takesJSON())
+	return j.opts.Command == nil && (t.mayBeNull() || t.readsOwnJSON())
 }
 
 // finish adds a note at the end of a file whose only record is an array, because the user may have
 // expected its elements to be records.
 func (j *jsonReader) finish(err error) error {
-	isUntyped := j.o.Format == Auto && j.o.Arrays == ArraysByType && j.o.Type.Kind == Any
+	isUntyped := j.opts.Format == Auto && j.opts.Arrays == ArraysByType && j.opts.Type.Kind == Any
 	if errors.Is(err, io.EOF) && j.records == 1 && j.isArray && isUntyped {
-		j.r.note("the file is one array, which is one input; with --format json each element is an input")
+		j.reader.note("the file is one array, which is one input; with --format json each element is an input")
 	}
 	return err
 }
 
-// isSequence reports whether the file begins with an array whose elements are the records.
+// splitsArray reports whether the file begins with an array whose elements are the records.
 // Otherwise each value at the top, array or not, is one record. The flags and the type decide
 // first. After them the layout does: an array over several lines is split, and an array on a line
 // of its own that more values follow is a record of JSON Lines.
-func (j *jsonReader) isSequence(text *scan.Text, format Format) bool {
-	t := j.o.Type
-	if _, first := text.PeekPast(0, blank); first != '[' || j.o.Arrays == ArraysWhole || j.o.Format == Lines {
+func (j *jsonReader) splitsArray(text *scan.Text, format Format) bool {
+	typ := j.opts.Type
+	_, opening := text.PeekPast(0, blank)
+	if opening != '[' || j.opts.Arrays == ArraysWhole || j.opts.Format == Lines {
 		return false
 	}
 	text.SkipBlankLines()
 	n, first := text.PeekPast(0, blank+"[")
 	brackets := bytes.Count(text.Rest()[:n], []byte{'['})
 	switch {
-	case j.o.Arrays == ArraysWholeIfFitting && t.mayTakeArray(brackets, first):
+	case j.opts.Arrays == ArraysWholeIfFitting && typ.mayTakeArray(brackets, first):
 		return false
-	case j.o.Format == JSON:
+	case j.opts.Format == JSON:
 		return true
-	case j.o.Arrays == ArraysByType && brackets <= t.listDepth(): // the array itself is the argument
+	case j.opts.Arrays == ArraysByType && brackets <= typ.listDepth(): // the array itself is the argument
 		return false
 	}
 	line, n, err := text.PeekLine()
 	// A long line that is the whole file is split either way. This saves checking that it is valid.
-	if len(line) > sampleBytes && format == JSON && j.o.Arrays == ArraysSplit {
+	if len(line) > sampleBytes && format == JSON && j.opts.Arrays == ArraysSplit {
 		if _, next := text.PeekPast(n, blank); next == 0 {
 			return true
 		}
 		line = text.Rest()[:len(line)] // the window can have moved
 	}
+	// The array is too long for a record, or continues on further lines.
 	if err != nil || !json.Valid(scan.WithoutPythonWords(line)) {
 		return true
 	}
-	isNamedLines := FormatOf(j.r.name) == Lines
-	takesArray := t.Kind == Any || t.Kind == List || t.Kind == Other || (t.Tuple && isNamedLines) || t.takesJSON()
-	if (takesArray && j.o.Arrays == ArraysByType && format != JSON) || (isNamedLines && t.Kind == List) {
+	// The array fills one line. It is one record if the work can take it as such.
+	isNamedLines := FormatOf(j.reader.name) == Lines
+	takesArray := typ.Kind == Any || typ.Kind == List || typ.Kind == Other || (typ.Tuple && isNamedLines) || typ.readsOwnJSON()
+	if (takesArray && j.opts.Arrays == ArraysByType && format != JSON) || (isNamedLines && typ.Kind == List) {
 		return false
 	}
 	// Further values follow the array, so the file is JSON Lines.
@@ -136,7 +141,7 @@ func (j *jsonReader) isSequence(text *scan.Text, format Format) bool {
 		return false
 	}
 	if isNamedLines {
-		j.r.note("the file is one array, and its elements are the records; with --format jsonl the array is one record")
+		j.reader.note("the file is one array, and its elements are the records; with --format jsonl the array is one record")
 	}
 	return true
 }
@@ -151,7 +156,7 @@ func (t *Type) mayTakeArray(brackets int, first byte) bool {
 	case Any, Map: // a map takes a list of [key, value]
 		return brackets > 1 || first != '{'
 	default:
-		return t.takesJSON()
+		return t.readsOwnJSON()
 	}
 }
 
@@ -172,7 +177,7 @@ func formatAdvice(line []byte, t *Type) string {
 	switch {
 	case t.Kind == Any && bytes.ContainsAny(line, string(separators)):
 		return table + ", " + text
-	case t.Kind == Any, t.Kind.scalar():
+	case t.Kind == Any, t.Kind.isScalar():
 		return text
 	}
 	return table

@@ -13,7 +13,7 @@ import (
 // farm invents no value for missing data. The rules in this file hold for the columns of tables and
 // for the keys of JSON. An empty cell, null and a key that one record lacks all mean "no value",
 // which only a string and a type that can be nil accept. A key that no record has is a missing
-// column, which only an optional field accepts.
+// column, which only an optional field accepts. The flag --zero makes further fields optional.
 
 // isOptional reports whether a field needs no column at all. That includes a field such as a lock
 // or a channel, which holds no data.
@@ -24,16 +24,19 @@ func (f *Field) isOptional() bool {
 }
 
 // takesEmpty reports whether the type has a value for an empty cell.
-func (t *Type) takesEmpty() bool { return t.mayBeNull() || (t.Kind == String && t.method != ownMethod) }
+func (t *Type) takesEmpty() bool {
+	return t.mayBeNull() || (t.Kind == String && t.method != unmarshalJSONMethod)
+}
 
 // needsKey reports whether each object must have a key for the field.
 func (f *Field) needsKey() bool { return !f.isOptional() && !f.Type.takesEmpty() }
 
-// lacking returns the names of the fields that need a column, and are not among the filled ones.
-func (t *Type) lacking(filled []*Field) (names []string) {
+// missingFields returns the names of the fields that need a column, and are not among the filled
+// ones.
+func (t *Type) missingFields(filled []*Field) (names []string) {
 	for i := range t.Fields {
 		f := &t.Fields[i]
-		isOptional := f.isOptional() && (!t.Tuple || f.Type.Optional) // a parameter always has its column
+		isOptional := f.isOptional() && (!t.Tuple || f.Type.Optional) // a parameter needs its column even if it is a pointer
 		if !isOptional && !slices.Contains(filled, f) {
 			names = append(names, cmp.Or(f.Tag, f.Name))
 		}
@@ -41,9 +44,9 @@ func (t *Type) lacking(filled []*Field) (names []string) {
 	return names
 }
 
-// describeLack returns the message for fields that have no column or key. noun is "column" or
+// describeMissing returns the message for fields that have no column or key. noun is "column" or
 // "key", and present has the names that the file does have.
-func (t *Type) describeLack(noun string, fields, present []string) string {
+func (t *Type) describeMissing(noun string, fields, present []string) string {
 	what := fmt.Sprintf("no %s is called %s; the %[1]ss are %[3]s", noun, strings.Join(fields, ", "), quote(strings.Join(present, ", ")))
 	if t.Tuple {
 		return what
@@ -54,6 +57,7 @@ func (t *Type) describeLack(noun string, fields, present []string) string {
 // zeroAdvice names the flag that accepts zeros for fields.
 func zeroAdvice(fields ...string) string {
 	list := strings.Join(fields, ",")
+	// Quote the list for a shell.
 	if strings.ContainsFunc(list, func(r rune) bool { return !isAlphanumeric(r) && r != ',' && r != '_' }) {
 		list = "'" + strings.ReplaceAll(list, "'", `'\''`) + "'"
 	}
@@ -62,7 +66,7 @@ func zeroAdvice(fields ...string) string {
 
 // noValueError is the error for a missing value of a type that needs one.
 type noValueError struct {
-	what string
+	what string // begins the message, as in "the cell is empty"
 	of   *Type
 }
 
@@ -103,14 +107,14 @@ func (t *Type) copyWithZeros(lists []string, isNamed bool) *Type {
 // itself.
 func (f *Field) isAmong(list string) bool {
 	isName := func(name string) bool {
-		return f.accepts(name) || jsonfields.HaveSameWords(cmp.Or(f.Tag, f.Name), name)
+		return f.hasName(name) || jsonfields.HaveSameWords(cmp.Or(f.Tag, f.Name), name)
 	}
 	return slices.ContainsFunc(strings.Split(list, ","), isName) || strings.Contains(","+list+",", ","+cmp.Or(f.Tag, f.Name)+",")
 }
 
 // checkLength returns an error if a list of n elements would lose some or gain zeros in an array.
 func (t *Type) checkLength(n int) error {
-	if !t.resizes(n) || (n < t.length && t.Elem.Optional) {
+	if !t.lengthDiffers(n) || (n < t.length && t.Elem.Optional) {
 		return nil
 	}
 	return fmt.Errorf("the list has %d elements, but %s needs %d: a slice takes any number", n, t.Name, t.length)

@@ -7,9 +7,9 @@ import (
 	"slices"
 )
 
-// A field can have one name in JSON and another as a column, through a tag such as `column:"Pay
-// (£)"`. The functions in this file give results the names of the columns before they are written
-// to a table.
+// A field can have one name in JSON and another as a column, through a tag such as
+// `column:"Price"`. The functions in this file give results the names of the columns before they
+// are written to a table.
 
 // ColumnOfTag returns the name of the column for a field with a tag, or "" if that is its name in
 // JSON.
@@ -23,9 +23,10 @@ func ColumnOfTag(tag string) string {
 	return fields[0].column
 }
 
-// columnName returns the name under which a file has the field with a name in JSON, and the type of
-// that field or nil.
-func (t *Type) columnName(name string) (string, *Type) {
+// columnName returns the column for the field that has the given name in JSON, and the type of that
+// field, or nil if there is no such field. The name in JSON stays if another field claims the
+// column.
+func (t *Type) columnName(name string) (column string, fieldType *Type) {
 	i := slices.IndexFunc(t.Fields, func(f Field) bool { return f.Name == name })
 	if i < 0 {
 		return name, nil
@@ -43,15 +44,15 @@ func (t *Type) columnName(name string) (string, *Type) {
 // NameColumns returns the JSON of a value of the type, in which the fields have the names of their
 // columns as keys.
 func (t *Type) NameColumns(value json.RawMessage) json.RawMessage {
-	if !t.renames {
+	if !t.hasTags {
 		return value
 	}
 	return t.appendNamed(nil, value)
 }
 
+// appendNamed appends the result of NameColumns to b. The type can be nil.
 func (t *Type) appendNamed(b, value []byte) []byte {
-	isNested := value[0] == '{' || value[0] == '['
-	if t == nil || !t.renames || !isNested {
+	if !isNested(value) || t == nil || !t.hasTags {
 		return append(b, value...)
 	}
 	b = append(b, value[0])
@@ -63,7 +64,7 @@ func (t *Type) appendNamed(b, value []byte) []byte {
 		inner := t.Elem
 		if key != nil && t.Kind == Struct {
 			var name string
-			name, inner = t.columnName(keyText(key))
+			name, inner = t.columnName(unquote(key))
 			key = appendText(nil, name)
 		}
 		if key != nil {
@@ -74,10 +75,10 @@ func (t *Type) appendNamed(b, value []byte) []byte {
 	return append(b, value[len(value)-1])
 }
 
-// NameSchema gives the fields in the schema of the same Go type the names that NameColumns gives
-// them.
+// NameSchema renames the fields of s as NameColumns renames the keys of a value. s must be the
+// schema of the Go type that t describes.
 func (t *Type) NameSchema(s *Schema) {
-	if t == nil || s == nil || !t.renames {
+	if t == nil || s == nil || !t.hasTags {
 		return
 	}
 	t.Elem.NameSchema(s.Elem)

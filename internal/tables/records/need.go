@@ -9,7 +9,7 @@ import (
 // A reader of Parquet can then skip the other columns. The zero Need takes everything unchanged.
 type Need struct {
 	typ       *Type                           // nil: unknown
-	arguments func(columns []string) []string // nil unless the work is a command
+	arguments func(columns []string) []string // ReaderOptions.Arguments: nil unless the work is a command
 	keepsAll  bool                            // the records also have the columns without a field
 	strict    bool                            // a member without a field is an error
 	hasUnit   bool                            // the user has named the unit of durations
@@ -18,12 +18,13 @@ type Need struct {
 // need returns what the work needs of a row.
 func (o *ReaderOptions) need() Need {
 	n := Need{typ: o.Type, arguments: o.Arguments, keepsAll: o.KeepAll, strict: o.Strict, hasUnit: o.DurationUnit != 0}
-	if o.Type.takesJSON() { // it takes a row as an object
-		return n.of(&Type{Kind: Any})
+	if o.Type.readsOwnJSON() { // it takes a row as an object
+		return n.withType(&Type{Kind: Any})
 	}
 	return n
 }
 
+// kind returns the kind of the needed type, or Other if the type is unknown.
 func (n Need) kind() Kind {
 	if n.typ == nil {
 		return Other
@@ -31,7 +32,8 @@ func (n Need) kind() Kind {
 	return n.typ.Kind
 }
 
-func (n Need) of(t *Type) Need {
+// withType returns the need of the same work for a value of a type, which can be nil.
+func (n Need) withType(t *Type) Need {
 	if t != nil {
 		t = t.complete()
 	}
@@ -56,7 +58,7 @@ func (n Need) Columns(all []string) []string {
 // Column returns the need for a column of a row, and reports whether its values matter.
 func (n Need) Column(name string) (Need, bool) {
 	switch {
-	case n.kind().scalar():
+	case n.kind().isScalar():
 		return n, true
 	case n.kind() == List:
 		return n.Element(), true
@@ -64,7 +66,7 @@ func (n Need) Column(name string) (Need, bool) {
 	member, used := n.Member(name)
 	// Numbered columns can fill fields in their order, and the column "value" can stand for records
 	// that are null.
-	return member, used || bareName(name) == "column" || name == valueColumn
+	return member, used || bareName(name) == listColumns || name == valueColumn
 }
 
 // Member returns the need for a member of an object, and reports whether its values matter. In
@@ -74,16 +76,17 @@ func (n Need) Member(name string) (Need, bool) {
 		return n.Element(), true
 	}
 	if f := n.typ.field(name); f != nil {
-		return n.of(f.Type), true
+		return n.withType(f.Type), true
 	}
+	// The reader may still match the name with a field by its words, so keep all similar names.
 	bare := bareName(name)
 	i := slices.IndexFunc(n.typ.Fields, func(f Field) bool {
-		return strings.EqualFold(bareName(f.Name), bare) || f.Tag != "" && strings.EqualFold(bareName(f.Tag), bare)
+		return strings.EqualFold(bareName(f.Name), bare) || (f.Tag != "" && strings.EqualFold(bareName(f.Tag), bare))
 	})
 	if i >= 0 {
-		return n.of(n.typ.Fields[i].Type), true
+		return n.withType(n.typ.Fields[i].Type), true
 	}
-	return n.of(nil), n.keepsAll || n.strict || bare == ""
+	return n.withType(nil), n.keepsAll || n.strict || bare == ""
 }
 
 // bareName returns the letters and digits of a name, without the number at its end, which tells
@@ -99,9 +102,9 @@ func (n Need) Element() Need {
 	case Any:
 		return n
 	case List, Map:
-		return n.of(n.typ.Elem)
+		return n.withType(n.typ.Elem)
 	default:
-		return n.of(nil)
+		return n.withType(nil)
 	}
 }
 
@@ -112,16 +115,19 @@ func (n Need) Welcomes(column string) bool {
 		member, used := n.Member(column)
 		return used && (member.typ != nil || n.keepsAll)
 	}
-	return n.kind() != List && !n.kind().scalar()
+	return n.kind() != List && !n.kind().isScalar()
 }
 
 // ChoosesColumns reports whether the work takes its columns by their names, and not a row as a
 // whole.
 func (n Need) ChoosesColumns(all []string) bool {
-	// Offer a further column that no placeholder can name. Only a command that takes the whole row
-	// asks for all columns then.
+	if n.kind() == Struct {
+		return true
+	}
+	// Offer a command a further column that no placeholder can name. Only a command that takes the
+	// whole row asks for all columns then.
 	const unnamed = "\x00"
-	return n.kind() == Struct || n.arguments != nil && len(n.arguments(append(slices.Clip(all), unnamed))) <= len(all)
+	return n.arguments != nil && len(n.arguments(append(slices.Clip(all), unnamed))) <= len(all)
 }
 
 // AsksFor reports whether the work takes a column of a table by its name.
@@ -139,7 +145,7 @@ func (n Need) IsCommand() bool { return n.arguments != nil }
 func (n Need) TakesAny() bool { return n.kind() == Any }
 
 // TakesText reports whether the work takes a text, or a value that farm reads from one.
-func (n Need) TakesText() bool { return n.kind().scalar() && n.kind() != Bytes }
+func (n Need) TakesText() bool { return n.kind().isScalar() && n.kind() != Bytes }
 
 // TakesNumber reports whether the work takes a number.
 func (n Need) TakesNumber() bool { return n.kind() == Integer || n.kind() == Float }

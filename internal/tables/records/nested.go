@@ -6,27 +6,31 @@ import (
 	"slices"
 )
 
+// This file converts JSON that lies inside a table: a list or object in a cell, or the original
+// record of a row. The records of a JSON file go through a fitter instead.
+
 // appendJSON adds a valid JSON value to b, converted for a type. The value is a list or object in a
 // cell, a part of one, or a value that farm wrote. Each of its texts and numbers follows the rules
 // of a cell in quotation marks.
 func (c *converter) appendJSON(b, value []byte, t *Type) ([]byte, error) {
 	t = t.complete()
-	switch first := value[0]; {
-	case t.Kind == Other, t.Kind == Any && !c.floats && len(c.missing) == 0:
+	first := value[0]
+	switch {
+	case t.Kind == Other, t.Kind == Any && !c.anyGetsFloats && len(c.missing) == 0: // nothing can change
 		return append(b, value...), nil
 	case first == '{' && t.Kind == Struct:
 		return c.appendStruct(b, value, t)
 	case first == '{' && t.Kind == Map, first == '[' && (t.Kind == List || t.Kind == Bytes):
-		if t.array {
+		if t.isArray {
 			if err := t.checkLength(len(elementsOf([][]byte{value}))); err != nil {
 				return nil, err
 			}
 		}
 		return c.appendMembers(b, value, t.Elem)
-	case (first == '{' || first == '[') && t.Kind == Any:
+	case isNested(value) && t.Kind == Any:
 		return c.appendMembers(b, value, t)
-	case (first == '{' || first == '[') && (t.takesJSON() || !t.Kind.scalar()):
-		if !t.takesJSON() && !t.takesMembers(first == '{', 0) {
+	case isNested(value) && (t.readsOwnJSON() || !t.Kind.isScalar()):
+		if !t.readsOwnJSON() && !t.takesMembers(first == '{', 0) {
 			return nil, fmt.Errorf("%s does not fit %s", quote(value), t.Name)
 		}
 		return append(b, value...), nil
@@ -38,16 +42,19 @@ func (c *converter) appendJSON(b, value []byte, t *Type) ([]byte, error) {
 func (c *converter) appendJSONCell(b, value []byte, t *Type) ([]byte, error) {
 	cell := CellOf(value)
 	cell.Nanoseconds = true // as encoding/json writes durations
-	switch lacks := c.lacks(cell, t); {
-	case cell.Kind == NullCell && (t.mayBeNull() || t.takesJSON()):
+	isMissing := c.isMissingCell(cell, t)
+	switch {
+	case cell.Kind == NullCell && (t.mayBeNull() || t.readsOwnJSON()):
 		return append(b, "null"...), nil
 	case cell.Kind == NullCell && t.Kind != String:
 		return nil, &noValueError{"the value is null", t}
-	// The value is one that --missing names, which appendCell treats as an empty cell.
-	case lacks && cell.Text != "":
-	case t.takesJSON(), cell.Kind == TextCell && (t.Kind == Bytes || t.Kind == String && !t.Quoted): // bytes are base64 already
+	case isMissing && cell.Text != "": // --missing names the value, so it counts as an empty cell
+		return c.appendCell(b, cell, t)
+	case t.readsOwnJSON(),
+		cell.Kind == TextCell && t.Kind == Bytes, // it is base64 already
+		cell.Kind == TextCell && t.Kind == String && !t.Quoted:
 		return append(b, value...), nil
-	case cell.Kind == TextCell && t.Quoted && (t.Kind == Integer || t.Kind == Float): // JSON has a decimal point
+	case cell.Kind == TextCell && t.Quoted && t.isNumber(): // JSON has a decimal point
 		cell.Kind = NumberCell
 	}
 	return c.appendCell(b, cell, t)
@@ -59,7 +66,7 @@ func (c *converter) appendMembers(b, value []byte, elem *Type) (_ []byte, err er
 	start, n := len(b), 0
 	for key, member := range members(value) {
 		n++
-		if key != nil && elem.isOmittedFromMaps() && member[0] != '{' && member[0] != '[' && c.lacks(CellOf(member), elem) {
+		if key != nil && elem.isOmittedFromMaps() && !isNested(member) && c.isMissingCell(CellOf(member), elem) {
 			continue
 		}
 		if len(b) > start {
@@ -70,7 +77,7 @@ func (c *converter) appendMembers(b, value []byte, elem *Type) (_ []byte, err er
 		}
 		b, err = c.appendJSON(b, member, elem)
 		if err != nil && key != nil {
-			return nil, fmt.Errorf("key %s: %w", quote(keyText(key)), err)
+			return nil, fmt.Errorf("key %s: %w", quote(unquote(key)), err)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("element %d: %w", n, err)
@@ -85,12 +92,13 @@ func (c *converter) appendStruct(b, object []byte, t *Type) (_ []byte, err error
 	var names []string
 	var values [][]byte
 	for key, value := range members(object) {
-		names, values = append(names, keyText(key)), append(values, value)
+		names = append(names, unquote(key))
+		values = append(values, value)
 	}
-	fields := t.assign(names)
+	fields := t.assignFields(names)
 	for i := range t.Fields {
 		if f := &t.Fields[i]; f.needsKey() && !slices.Contains(fields, f) {
-			return nil, fmt.Errorf("%s; %s", t.describeLack("key", []string{cmp.Or(f.Tag, f.Name)}, names), zeroAdvice(f.Name))
+			return nil, fmt.Errorf("%s; %s", t.describeMissing("key", []string{cmp.Or(f.Tag, f.Name)}, names), zeroAdvice(f.Name))
 		}
 	}
 	b = append(b, '{')
@@ -104,7 +112,10 @@ func (c *converter) appendStruct(b, object []byte, t *Type) (_ []byte, err error
 		}
 		if f == nil { // the function ignores it, or refuses it with --strict
 			b = append(append(appendText(b, names[i]), ':'), values[i]...)
-		} else if b, err = c.appendJSON(append(appendText(b, f.Name), ':'), values[i], f.Type); err != nil {
+			continue
+		}
+		b = append(appendText(b, f.Name), ':')
+		if b, err = c.appendJSON(b, values[i], f.Type); err != nil {
 			return nil, fmt.Errorf("key %s: %w", quote(names[i]), err)
 		}
 	}

@@ -8,33 +8,40 @@ import (
 	"unicode"
 )
 
-// notation tracks the decimal sign of the numbers in a file. A number such as 1.234 or 1,234 is
-// ambiguous, because its separator can also group thousands. The sign is then taken from the flag
-// --decimal, from the other numbers of the column, from the other columns, or from the layout of
-// the file, in this order. If none of them decides, the number is an error.
-type notation struct {
-	flag    byte         // the decimal sign that the user has set for all columns; 0: none
-	decimal byte         // the decimal sign of the current column, '.' or ','; 0: unknown
-	shown   decimalSigns // the signs that any column has shown
-	usual   usualPoint
-	assumed bool // a number was read with a decimal point only because that is usual
+// This file reads numbers as people and spreadsheets write them, with a decimal point or comma, and
+// with separators of thousands. parseNumber splits a text into its parts, and decimalTracker.toJSON
+// decides what its separators mean.
+
+// decimalTracker tracks the decimal sign of the numbers in a file. A number such as 1.234 or 1,234
+// is ambiguous, because its separator can also group thousands. The sign is then taken from the
+// flag --decimal, from the other numbers of the column, from the other columns, or from the layout
+// of the file, in this order. If none of them decides, the number is an error.
+type decimalTracker struct {
+	flag            byte         // the decimal sign that the user has set for all columns; 0: none
+	decimal         byte         // the decimal sign of the current column, '.' or ','; 0: unknown
+	shown           decimalSigns // the signs that any column has shown
+	assumesPointIn  floatSet     // follows from the layout of the file
+	hasAssumedPoint bool         // a number was read with a decimal point only because that is usual
 
 	lacksFlags bool // the numbers are in no file, so the flags for files cannot help
 }
 
-// usualPoint selects the ambiguous floats, such as 1.234, whose point counts as the decimal sign
+// floatSet selects the ambiguous floats, such as 1.234, whose point counts as the decimal sign
 // just because of the layout of the file. Another number can still show the opposite.
-type usualPoint uint8
+type floatSet uint8
 
 const (
-	noFloats    usualPoint = iota
-	shortFloats            // floats as farm writes them, without a zero at the end
-	allFloats
+	noFloats    floatSet = iota
+	shortFloats          // floats as farm writes them, without a zero at the end
+	allFloats            // in JSON, and in files whose separator is the comma
 )
 
 // assumesPoint reports whether the layout decides the meaning of an ambiguous number.
-func (d *notation) assumesPoint(n *number, t *Type) bool {
-	return n.decimal == '.' && t.Kind == Float && (d.usual == allFloats || d.usual == shortFloats && !strings.HasSuffix(n.fraction, "0"))
+func (d *decimalTracker) assumesPoint(n *number, t *Type) bool {
+	if n.decimal != '.' || t.Kind != Float {
+		return false
+	}
+	return d.assumesPointIn == allFloats || (d.assumesPointIn == shortFloats && !strings.HasSuffix(n.fraction, "0"))
 }
 
 // maxExponent limits the length of integers with an exponent.
@@ -42,31 +49,33 @@ const maxExponent = 400
 
 // number contains the parts of a number. The digits are unchanged.
 type number struct {
-	negative  bool
-	whole     string // including separators of thousands
-	fraction  string // digits after the decimal sign
-	exponent  int
-	hasPower  bool
-	decimal   byte // decimal sign; 0: none
-	ambiguous bool // the only separator can be a decimal sign or separate thousands
+	negative    bool
+	whole       string // including separators of thousands
+	fraction    string // digits after the decimal sign
+	exponent    int
+	hasExponent bool
+	decimal     byte // decimal sign; 0: none
+	ambiguous   bool // the only separator can be a decimal sign or separate thousands
 }
 
-// thousands removes the signs between groups of digits.
-var thousands = strings.NewReplacer(".", "", ",", "", " ", "", "\u00a0", "", "\u2009", "", "\u202f", "", "'", "", "’", "")
+// groupSignRemover removes the signs between groups of digits.
+var groupSignRemover = strings.NewReplacer(".", "", ",", "", " ", "", "\u00a0", "", "\u2009", "", "\u202f", "", "'", "", "’", "")
 
-// groupSigns replaces the spaces and apostrophes between groups of digits by NUL.
-var groupSigns = strings.NewReplacer(" ", "\x00", "\u00a0", "\x00", "\u2009", "\x00", "\u202f", "\x00", "'", "\x00", "’", "\x00")
+// groupSignsToNUL replaces the spaces and apostrophes between groups of digits by NUL.
+var groupSignsToNUL = strings.NewReplacer(" ", "\x00", "\u00a0", "\x00", "\u2009", "\x00", "\u202f", "\x00", "'", "\x00", "’", "\x00")
 
 // parseNumber splits a number into its parts. The decimal sign need not be known.
 func parseNumber(s string) (n number, ok bool) {
 	switch {
-	case strings.HasPrefix(s, "-"), strings.HasPrefix(s, "\u2212"):
+	case strings.HasPrefix(s, "-"), strings.HasPrefix(s, "\u2212"): // the minus sign of Unicode
 		n.negative = true
 		s = strings.TrimPrefix(strings.TrimPrefix(s, "-"), "\u2212")
 	case strings.HasPrefix(s, "+"):
 		s = s[1:]
 	}
-	if whole, fraction, hasPoint := strings.Cut(s, "."); digits(whole) && (!hasPoint || digits(fraction)) { // the usual case
+	// The usual case is plain digits, with or without a point.
+	whole, fraction, hasPoint := strings.Cut(s, ".")
+	if isAllDigits(whole) && (!hasPoint || isAllDigits(fraction)) {
 		n.whole = whole
 		if hasPoint {
 			n.setFraction(fraction, '.')
@@ -74,67 +83,75 @@ func parseNumber(s string) (n number, ok bool) {
 		return n, true
 	}
 	if i := strings.IndexAny(s, "eE"); i >= 0 {
-		e, err := strconv.Atoi(s[i+1:])
-		if err != nil || e < -maxExponent || e > maxExponent {
+		exponent, err := strconv.Atoi(s[i+1:])
+		if err != nil || exponent < -maxExponent || exponent > maxExponent {
 			return n, false
 		}
-		n.exponent, n.hasPower, s = e, true, s[:i]
+		n.exponent, n.hasExponent = exponent, true
+		s = s[:i]
 	}
-	if s == "" || strings.Trim(s, "0123456789., \u00a0\u2009\u202f'’") != "" || !digit(s[len(s)-1]) && len(s) < 2 {
+	const digitsAndSeparators = "0123456789., \u00a0\u2009\u202f'’"
+	isLoneSeparator := len(s) == 1 && !isDigit(s[0])
+	if s == "" || isLoneSeparator || strings.Trim(s, digitsAndSeparators) != "" {
 		return n, false
 	}
 	n.whole = s
 	i := strings.LastIndexAny(s, ".,")
 	if i < 0 {
-		return n, grouped(s, 0)
+		return n, isGroupedDigits(s, 0)
 	}
-	sign, other := s[i], '.'+','-s[i] // other is the comma for a point, and the point for a comma
+	// Only the last point or comma can be the decimal sign. The other one then separates thousands.
+	sign, other := s[i], byte(',')
+	if sign == ',' {
+		other = '.'
+	}
 	before, after := s[:i], s[i+1:]
 	switch {
 	case strings.Count(s, string(sign)) > 1: // separates thousands; there is no fraction
-		return n, strings.IndexByte(s, other) < 0 && grouped(s, sign)
+		return n, strings.IndexByte(s, other) < 0 && isGroupedDigits(s, sign)
 	case strings.Trim(after, "0123456789") != "":
 		return n, false
 	}
 	n.whole = before
 	n.setFraction(after, sign)
-	return n, (before == "" && after != "") || grouped(before, other)
+	return n, (before == "" && after != "") || isGroupedDigits(before, other)
 }
 
 // setFraction adds the digits after the only separator that can be a decimal sign.
 func (n *number) setFraction(fraction string, sign byte) {
 	n.fraction, n.decimal = fraction, sign
-	canLeadThousands := len(n.whole) <= 3 && digits(n.whole) && n.whole != "0"
-	n.ambiguous = len(fraction) == 3 && canLeadThousands && !n.hasPower
+	canLeadThousands := len(n.whole) <= 3 && isAllDigits(n.whole) && n.whole != "0"
+	n.ambiguous = len(fraction) == 3 && canLeadThousands && !n.hasExponent
 }
 
-func digit(c byte) bool { return c >= '0' && c <= '9' }
+func isDigit(c byte) bool { return c >= '0' && c <= '9' }
 
-func digits(s string) bool {
+// isAllDigits reports whether s is not empty and has only the digits 0 to 9.
+func isAllDigits(s string) bool {
 	for i := range len(s) {
-		if !digit(s[i]) {
+		if !isDigit(s[i]) {
 			return false
 		}
 	}
 	return s != ""
 }
 
-// grouped reports whether s consists of digits. They can be in groups of three, separated
+// isGroupedDigits reports whether s consists of digits. They can be in groups of three, separated
 // by sign, spaces or apostrophes.
-func grouped(s string, sign byte) bool {
-	if digits(s) {
+func isGroupedDigits(s string, sign byte) bool {
+	if isAllDigits(s) {
 		return true
 	}
 	if sign != 0 {
 		s = strings.ReplaceAll(s, string(sign), "\x00")
 	}
-	s = groupSigns.Replace(s)
+	s = groupSignsToNUL.Replace(s)
 	groups := strings.Split(s, "\x00")
 	if s != "" && s[0] == '0' {
 		return false
 	}
 	for i, g := range groups {
-		if !digits(g) || len(g) != 3 && i > 0 || len(g) > 3 {
+		if !isAllDigits(g) || len(g) > 3 || (i > 0 && len(g) < 3) {
 			return false
 		}
 	}
@@ -143,13 +160,13 @@ func grouped(s string, sign byte) bool {
 
 // sign returns the decimal sign for the ambiguous numbers of the current column, or 0. Other
 // columns decide only if neither the user nor the column has, and if they agree.
-func (d *notation) sign() byte { return cmp.Or(d.flag, d.decimal, d.lent(d.shown)) }
+func (d *decimalTracker) sign() byte { return cmp.Or(d.flag, d.decimal, d.borrowedSign(d.shown)) }
 
-// lent returns the decimal sign that a column borrows from the other columns, which have shown the
-// given signs, or 0. A comma-separated file, which has d.usual == allFloats, lends no decimal
-// comma, because that can be the habit of one column: 3.459 beside "40,5" stays ambiguous.
-func (d *notation) lent(shown decimalSigns) byte {
-	if d.usual == allFloats && shown == commaSign {
+// borrowedSign returns the decimal sign that a column borrows from the other columns, which have
+// shown the given signs, or 0. A comma-separated file (allFloats) lends no decimal comma, because
+// that can be the habit of one column: 3.459 beside "40,5" stays ambiguous.
+func (d *decimalTracker) borrowedSign(shown decimalSigns) byte {
+	if d.assumesPointIn == allFloats && shown == commaSign {
 		return 0
 	}
 	return shown.only()
@@ -157,7 +174,7 @@ func (d *notation) lent(shown decimalSigns) byte {
 
 // learn determines the decimal sign of the current column from a number, if only one sign is
 // possible.
-func (d *notation) learn(s string) {
+func (d *decimalTracker) learn(s string) {
 	if d.decimal != 0 {
 		return
 	}
@@ -166,63 +183,67 @@ func (d *notation) learn(s string) {
 	}
 }
 
-func (d *notation) learnFrom(n *number) {
+// learnFrom is learn for a parsed number.
+func (d *decimalTracker) learnFrom(n *number) {
 	if d.decimal != 0 || n.provedSign() == 0 {
 		return
 	}
 	d.decimal = n.provedSign()
 	switch {
-	case d.flag != 0 && d.usual != allFloats: // only a comma-separated file can have a column with its own sign
+	case d.flag != 0 && d.assumesPointIn != allFloats: // only a comma-separated file can have a column with its own sign
 		d.decimal = d.flag
-	case d.assumed: // an earlier number was read with a point, so a comma is now an error
+	case d.hasAssumedPoint: // an earlier number was read with a point, so a comma is now an error
 		d.decimal = '.'
 	}
 	d.shown |= signsOf(d.decimal)
 }
 
-// json returns a number in JSON notation with all its digits.
-func (d *notation) json(s string, t *Type) (string, error) {
-	n, ok := parseNumber(s)
-	if !ok && !d.lacksFlags && !strings.ContainsFunc(s, unicode.IsDigit) {
+// toJSON returns a number in JSON notation with all its digits.
+func (d *decimalTracker) toJSON(text string, t *Type) (string, error) {
+	num, ok := parseNumber(text)
+	if !ok && !d.lacksFlags && !strings.ContainsFunc(text, unicode.IsDigit) {
 		needs := ""
 		if !t.Pointer && !t.Optional {
 			needs = ", which a field or parameter can take as *" + t.Name
 		}
-		return "", fmt.Errorf("%s is not a number, which %s needs; --missing %s reads it as an empty cell%s", quote(s), t.Name, quote(s), needs)
+		return "", fmt.Errorf("%s is not a number, which %s needs; --missing %s reads it as an empty cell%s", quote(text), t.Name, quote(text), needs)
 	}
 	if !ok {
-		return "", fmt.Errorf("%s is not a number, which %s needs", quote(s), t.Name)
+		return "", fmt.Errorf("%s is not a number, which %s needs", quote(text), t.Name)
 	}
-	d.learnFrom(&n)
-	if n.ambiguous && d.decimal == 0 { // the rest of the column must agree
+	d.learnFrom(&num)
+	if num.ambiguous && d.decimal == 0 { // the rest of the column must agree
 		d.decimal = d.sign()
 	}
-	if n.ambiguous && d.flag != 0 && d.flag != d.decimal {
-		return "", fmt.Errorf("%s is in a column with the decimal sign %q, but --decimal names the other sign", quote(s), string(d.decimal))
+	// A column of a comma-separated file can have proved another sign than the flag names.
+	if num.ambiguous && d.flag != 0 && d.flag != d.decimal {
+		return "", fmt.Errorf("%s is in a column with the decimal sign %q, but --decimal names the other sign", quote(text), string(d.decimal))
 	}
-	if n.ambiguous && d.decimal == 0 && d.shown != commaSign && d.assumesPoint(&n, t) {
-		d.assumed = true
-		return n.text(), nil
+	if num.ambiguous && d.decimal == 0 && d.shown != commaSign && d.assumesPoint(&num, t) {
+		d.hasAssumedPoint = true
+		return num.text(), nil
 	}
-	if n.ambiguous && d.decimal == 0 {
-		joined := n.whole + n.fraction
-		return "", fmt.Errorf("%s can be %s.%s or %s: --decimal . or --decimal , sets the decimal sign", quote(s), n.whole, n.fraction, joined)
+	if num.ambiguous && d.decimal == 0 {
+		joined := num.whole + num.fraction
+		return "", fmt.Errorf("%s can be %s.%s or %s: --decimal . or --decimal , sets the decimal sign", quote(text), num.whole, num.fraction, joined)
 	}
-	if n.ambiguous && n.decimal != d.decimal { // the sign separates thousands
-		n.whole, n.fraction, n.decimal = n.whole+n.fraction, "", 0
+	if num.ambiguous && num.decimal != d.decimal { // the sign separates thousands
+		num.whole += num.fraction
+		num.fraction, num.decimal = "", 0
 	}
 	// Refuse a number with the other decimal sign, or with the column's sign between its thousands.
-	if n.decimal != 0 && n.decimal != d.decimal ||
-		n.decimal == 0 && d.decimal != 0 && strings.IndexByte(n.whole, d.decimal) >= 0 {
-		return "", fmt.Errorf("%s does not fit the decimal sign %q of the other numbers (--decimal)", quote(s), string(d.decimal))
+	hasOtherSign := num.decimal != 0 && num.decimal != d.decimal
+	groupsBySign := num.decimal == 0 && d.decimal != 0 && strings.IndexByte(num.whole, d.decimal) >= 0
+	if hasOtherSign || groupsBySign {
+		return "", fmt.Errorf("%s does not fit the decimal sign %q of the other numbers (--decimal)", quote(text), string(d.decimal))
 	}
-	if !digits(n.whole) {
-		n.whole = thousands.Replace(n.whole)
+	if !isAllDigits(num.whole) {
+		num.whole = groupSignRemover.Replace(num.whole)
 	}
 	if t.Kind == Integer {
-		return n.integer(s, t)
+		return num.integer(text, t)
 	}
-	return n.text(), nil
+	return num.text(), nil
 }
 
 func (n *number) sign() string {
@@ -232,12 +253,13 @@ func (n *number) sign() string {
 	return ""
 }
 
+// text returns the number in the notation of JSON, if n.whole has no separators.
 func (n *number) text() string {
-	out := n.sign() + wholeDigits(n.whole)
+	out := n.sign() + trimLeadingZeros(n.whole)
 	if n.fraction != "" {
 		out += "." + n.fraction
 	}
-	if n.hasPower {
+	if n.hasExponent {
 		out += "e" + strconv.Itoa(n.exponent)
 	}
 	return out
@@ -245,7 +267,7 @@ func (n *number) text() string {
 
 // equals reports whether two numbers differ only in zeros at their ends.
 func (n *number) equals(m *number) bool {
-	return n.negative == m.negative && n.exponent == m.exponent && wholeDigits(n.whole) == wholeDigits(m.whole) &&
+	return n.negative == m.negative && n.exponent == m.exponent && trimLeadingZeros(n.whole) == trimLeadingZeros(m.whole) &&
 		strings.TrimRight(n.fraction, "0") == strings.TrimRight(m.fraction, "0")
 }
 
@@ -264,12 +286,16 @@ func isLongDecimal(s string) bool {
 	}
 	all := significant(s)
 	f, err := strconv.ParseFloat(s, 64)
+	if err != nil {
+		return true
+	}
 	// The digits survive if the float's shortest form has them, or its form with as many digits.
-	return err != nil || all != significant(strconv.FormatFloat(f, 'e', -1, 64)) && all != significant(strconv.FormatFloat(f, 'e', len(all)-1, 64))
+	return all != significant(strconv.FormatFloat(f, 'e', -1, 64)) &&
+		all != significant(strconv.FormatFloat(f, 'e', len(all)-1, 64))
 }
 
-// wholeDigits removes leading zeros, which JSON does not allow.
-func wholeDigits(s string) string {
+// trimLeadingZeros removes leading zeros, which JSON does not allow.
+func trimLeadingZeros(s string) string {
 	s = strings.TrimLeft(s, "0")
 	if s == "" {
 		return "0"
@@ -277,18 +303,19 @@ func wholeDigits(s string) string {
 	return s
 }
 
-// integer returns the number as an integer of type t, if it is one.
+// integer returns the number as an integer of type t, if it is one. s is its text, for messages.
 func (n *number) integer(s string, t *Type) (string, error) {
-	// all has the digits, and point is the number of digits before the decimal point.
-	all, point := n.whole+n.fraction, len(n.whole)+n.exponent
+	// Apply the exponent by moving the point, and pad the digits with zeros up to it. point is the
+	// number of digits before the decimal point.
+	allDigits, point := n.whole+n.fraction, len(n.whole)+n.exponent
 	if point < 0 {
-		all, point = strings.Repeat("0", -point)+all, 0
+		allDigits, point = strings.Repeat("0", -point)+allDigits, 0
 	}
-	all += strings.Repeat("0", max(0, point-len(all)))
-	if strings.TrimLeft(all[point:], "0") != "" {
+	allDigits += strings.Repeat("0", max(0, point-len(allDigits)))
+	if strings.TrimLeft(allDigits[point:], "0") != "" {
 		return "", fmt.Errorf("%s is not a whole number, which %s needs", quote(s), t.Name)
 	}
-	out := wholeDigits(all[:point])
+	out := trimLeadingZeros(allDigits[:point])
 	if out != "0" {
 		out = n.sign() + out
 	}

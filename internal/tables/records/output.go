@@ -10,7 +10,7 @@ import (
 
 // Output is what the name of a file says about its content.
 type Output struct {
-	Format      Format // Auto if the name does not promise one of these
+	Format      Format // Auto if the name promises no format
 	Compression string // "gzip", "zstd" or empty
 	// Markup is the extension of a text format, such as .html, that only a template can produce.
 	Markup string
@@ -34,12 +34,12 @@ var foreignExtensions = []struct{ extensions, remedy string }{
 
 // OutputOf returns the content that the name of a file promises. It returns an error if farm
 // cannot write such a file.
-func OutputOf(path string) (Output, error) { return outputOf(path, false) }
+func OutputOf(path string) (Output, error) { return outputOf(path, false /* allowsArray */) }
 
-// VariableOutputOf is OutputOf for a file with variables, which can be an array, but never comes
-// from a template.
+// VariableOutputOf is OutputOf for a file with variables, which can be an array of NumPy, but never
+// comes from a template.
 func VariableOutputOf(path string) (Output, error) {
-	o, err := outputOf(path, true)
+	o, err := outputOf(path, true /* allowsArray */)
 	if err == nil && o.Markup != "" {
 		err = fmt.Errorf("farm does not write %s files; use .jsonl, .csv, .xlsx or .parquet", o.Markup)
 	}
@@ -81,6 +81,7 @@ func (o Output) IsTable() bool {
 
 // HasCompression reports whether data already has the compression of the file.
 func (o Output) HasCompression(data []byte) bool {
-	return o.Compression == "gzip" && bytes.HasPrefix(data, []byte("\x1f\x8b\x08")) ||
-		o.Compression == "zstd" && bytes.HasPrefix(data, []byte("\x28\xb5\x2f\xfd"))
+	const gzipSignature, zstdSignature = "\x1f\x8b\x08", "\x28\xb5\x2f\xfd"
+	return (o.Compression == "gzip" && bytes.HasPrefix(data, []byte(gzipSignature))) ||
+		(o.Compression == "zstd" && bytes.HasPrefix(data, []byte(zstdSignature)))
 }

@@ -6,9 +6,14 @@ import (
 )
 
 // Pair is an entry of a map whose keys cannot be the keys of a JSON object, such as structs. The
-// JSON of such a map is a list of [key, value]. In this file, side 0 is the key and side 1 the
-// value.
+// JSON of such a map is a list of [key, value].
 type Pair [2]json.RawMessage
+
+// The sides of a Pair, which are its indexes.
+const (
+	keySide   = 0
+	valueSide = 1
+)
 
 // pairColumns has the columns for the keys and for the values, if these are not objects.
 var pairColumns = [2]string{keyColumn, valueColumn}
@@ -33,28 +38,29 @@ func PairRows(pairs []Pair, schemas [2]*Schema) (rows []json.RawMessage, row *Sc
 		columns[side], positions[side] = pairFields(pairs, side, s)
 	}
 	used := map[string]int{}
-	for _, f := range columns[1] {
+	for _, f := range columns[valueSide] {
 		used[f.Name] = 1
 	}
-	for i, f := range columns[0] {
+	for i, f := range columns[keySide] {
 		if used[f.Name] > 0 {
 			f.Name = keyColumn + "_" + f.Name
 		}
-		columns[0][i].Name = unusedName(f.Name, used)
+		columns[keySide][i].Name = unusedName(f.Name, used)
 	}
 	for _, pair := range pairs {
 		b := []byte{'{'}
 		for side, part := range pair {
-			spreadPairPart(part, side, func(name string, value json.RawMessage) {
-				b = append(appendKey(b, appendText(nil, columns[side][positions[side][name]].Name)), value...)
+			eachPairColumn(part, side, func(name string, value json.RawMessage) {
+				column := columns[side][positions[side][name]].Name
+				b = append(appendKey(b, appendText(nil, column)), value...)
 			})
 		}
 		rows = append(rows, append(b, '}'))
 	}
-	return rows, &Schema{Kind: Struct, Fields: slices.Concat(columns[0], columns[1])}
+	return rows, &Schema{Kind: Struct, Fields: slices.Concat(columns[keySide], columns[valueSide])}
 }
 
-// pairFields returns the columns for the keys (side 0) or the values (side 1), and their positions
+// pairFields returns the columns for one side of the pairs, and their positions
 // by name. A column has no schema if only its values tell its type.
 func pairFields(pairs []Pair, side int, s *Schema) (fields []SchemaField, positions map[string]int) {
 	switch s.Kind {
@@ -69,19 +75,20 @@ func pairFields(pairs []Pair, side int, s *Schema) (fields []SchemaField, positi
 		positions[f.Name] = i
 	}
 	for _, pair := range pairs {
-		spreadPairPart(pair[side], side, func(name string, _ json.RawMessage) {
+		eachPairColumn(pair[side], side, func(name string, _ json.RawMessage) {
 			if _, known := positions[name]; !known {
-				positions[name], fields = len(fields), append(fields, SchemaField{Name: name})
+				positions[name] = len(fields)
+				fields = append(fields, SchemaField{Name: name})
 			}
 		})
 	}
 	return fields, positions
 }
 
-// spreadPairPart calls f with the columns of a key or value.
-func spreadPairPart(part json.RawMessage, side int, f func(name string, value json.RawMessage)) {
+// eachPairColumn calls f with the columns of a key or value.
+func eachPairColumn(part json.RawMessage, side int, f func(name string, value json.RawMessage)) {
 	switch shapeOf(part) {
-	case NullShape:
+	case NullShape: // it has no columns
 	case ObjectShape:
 		for name, value := range Parts(part) {
 			f(name, value)

@@ -28,7 +28,9 @@ func NewProducts(strict bool) *Products {
 func (p *Products) newFitter(t *Type) *fitter {
 	f := newFitter(nil, &Reader{}, &ReaderOptions{Type: t, Strict: p.strict, MaxRecord: math.MaxInt})
 	// The fitter has no scanner, so io.EOF in heldErr keeps it from looking ahead.
-	f.heldErr, f.isProduct, f.conv.numbers.lacksFlags = io.EOF, true, true
+	f.heldErr = io.EOF
+	f.isProduct = true
+	f.conv.numbers.lacksFlags = true
 	return f
 }
 
@@ -36,10 +38,10 @@ func (p *Products) newFitter(t *Type) *fitter {
 // result.
 func (p *Products) Fit(result []byte, t *Type) ([]byte, error) {
 	result, t = trimBlank(result), t.complete()
-	if isNull(result) && !t.mayBeNull() && t.method != rawMethod {
+	if isNull(result) && !t.mayBeNull() && t.method != rawMessageMethod {
 		return nil, &noValueError{"is null", t}
 	}
-	if !t.renames && p.quick.fitsAsItIs(result, t) {
+	if !t.hasTags && p.quick.fitsAsItIs(result, t) {
 		return result, nil
 	}
 	f := p.newFitter(t)
@@ -47,6 +49,7 @@ func (p *Products) Fit(result []byte, t *Type) ([]byte, error) {
 	if f.misfit != "" {
 		return nil, errors.New(f.misfit)
 	}
+	// A result has no lines, so drop the line from the error.
 	if e, ok := errors.AsType[*scan.LineError](f.fileErr); ok {
 		return nil, e.Err
 	}
@@ -76,7 +79,7 @@ func (t *Type) Arguments(count int) ([]*Type, error) {
 		for _, f := range t.Fields {
 			parameters = append(parameters, f.Type)
 		}
-	} else if element, isList := t.Element(); count > 1 && isList && !t.resizes(count) {
+	} else if element, isList := t.Element(); count > 1 && isList && !t.lengthDiffers(count) {
 		parameters = nil
 		for range count {
 			parameters = append(parameters, element)
@@ -90,7 +93,7 @@ func (t *Type) Arguments(count int) ([]*Type, error) {
 
 // Element returns the type of the elements, and reports whether the type takes a list. A nil type
 // takes any JSON, and so do its elements.
-func (t *Type) Element() (_ *Type, isList bool) {
+func (t *Type) Element() (element *Type, isList bool) {
 	if t == nil {
 		return nil, true
 	}
@@ -98,7 +101,7 @@ func (t *Type) Element() (_ *Type, isList bool) {
 	switch {
 	case t.Kind == List, t.Kind == Bytes:
 		return t.Elem, true
-	case t.Kind == Any, t.takesJSON():
+	case t.Kind == Any, t.readsOwnJSON():
 		return anyType, true
 	}
 	return nil, false
@@ -117,10 +120,11 @@ func (t *Type) CheckLength(n int) error {
 func (t *Type) NewPlain() reflect.Value {
 	var plain any
 	switch {
-	case t.Pointer, t.method != noMethod: // these are not plain
+	case t.Pointer, t.method != noMethod:
+		return reflect.Value{}
 	case t.Kind == String:
 		plain = new(string)
-	case t.Kind == Bytes && !t.array:
+	case t.Kind == Bytes && !t.isArray:
 		plain = new([]byte)
 	case t.Kind == Integer && t.Unsigned:
 		plain = new(uint64)

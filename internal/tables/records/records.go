@@ -8,6 +8,10 @@
 // error with the file, the line, the cause, and the command-line flag that settles the doubt. A
 // note for the user tells only certain facts.
 //
+// NewReader detects the format (detect.go) and opens a scanner for it: a tableReader (table.go), a
+// lineReader (lines.go) or a jsonReader (json.go), which a fitter (fit.go) wraps if the work has a
+// type. All of them convert single values with a converter (cell.go).
+//
 // The comments use these terms:
 //
 //   - The work is the consumer of the records: a Go function, a variable or a command line. A Type
@@ -81,8 +85,8 @@ type ReaderOptions struct {
 	Header       int           // line of the column names; NoHeader: there is none
 	NoQuotes     bool          // quotation marks in tables are ordinary characters
 	Strict       bool          // a named column without a field in Type is an error
-	// the record for a struct has all columns, with their own names; a note names any column that
-	// must be left out
+	// KeepAll gives the record for a struct all columns, with their own names. A note names any
+	// column that must be left out.
 	KeepAll     bool
 	Missing     []string // cells that mean "no value", besides empty ones
 	Type        *Type    // the type of record that the caller needs; nil: any
@@ -98,9 +102,9 @@ type ReaderOptions struct {
 	Sources     map[Format]OpenSource // readers of the formats that are not text
 	Codecs      scan.Codecs           // needed for JSON, zstd and Encoding
 	Zero        []string              // the fields that are zero where the file has no value for them
-	Rows        RowRules
-	Partial     bool // the JSON is an argument, in which null and missing keys leave zeros
-	FailsUnfit  bool // a record that does not fit Type becomes an input that fails, instead of an error
+	Rows        RowRules              // the value of --rows
+	Partial     bool                  // the JSON is an argument, in which null and missing keys leave zeros
+	FailsUnfit  bool                  // a record that does not fit Type becomes an input that fails, instead of an error
 
 	// Arguments is nil unless the work is a command. It returns those columns of a table that the
 	// command needs.
@@ -175,11 +179,11 @@ func (e *FileError) Unwrap() error { return e.Err }
 
 // Reader reads the records of one file.
 type Reader struct {
-	name  string
-	parse scanner
-	about string // the detected format, for Layout
-	notes []string
-	rules []string // remarks that hold for all files of one kind, which the user needs only once
+	name        string
+	scanner     scanner
+	layout      string // the detected format, for Layout
+	notes       []string
+	formatNotes []string // for Rules
 
 	command    Command
 	rowRules   RowRules // the value of --rows
@@ -187,24 +191,17 @@ type Reader struct {
 	failsUnfit bool
 	hasFailed  bool // a record has become a failed input
 
-	survey  *fileSurvey
-	dates   DateOrder // as in ReaderOptions
+	survey  *fileSurvey // nil unless the type is inferred
+	dates   DateOrder   // as in ReaderOptions
 	isJSON  bool
-	hasRows bool // the file has rows instead of lines
-	closers []io.Closer
+	hasRows bool        // the file has rows instead of lines
+	closers []io.Closer // the Sources and the temporary copy of the file
 }
-
-// Rules returns the remarks so far that are the same for all files of one kind. The list only
-// grows.
-func (r *Reader) Rules() []string { return r.rules }
 
 // scanner reads the records of one format. It returns io.EOF after the last one.
 type scanner interface {
 	next() (Record, error)
 }
-
-// at returns an error about a line. The message continues a sentence that begins with the line.
-func at(line int, format string, args ...any) error { return scan.Errorf(line, format, args...) }
 
 // NewReader detects the format of in and returns a reader of its records. name is the path
 // of the file. It appears in messages, and its extension can determine the format.
@@ -217,14 +214,14 @@ func NewReader(in io.Reader, name string, o ReaderOptions) (*Reader, error) {
 		o.GoValues = true
 	}
 	// A record can become a failed input only if there is some JSON that the work refuses.
-	canRefuse := o.Command != nil || (o.Type.Kind != Any && !o.Type.takesJSON())
+	canRefuse := o.Command != nil || (o.Type.Kind != Any && !o.Type.readsOwnJSON())
 	r.failsUnfit = o.FailsUnfit && canRefuse
 	var err error
-	if r.parse, err = r.open(in, &o); err != nil {
-		return nil, r.wrap(errors.Join(err, r.Close()))
+	if r.scanner, err = r.open(in, &o); err != nil {
+		return nil, r.fileError(errors.Join(err, r.Close()))
 	}
 	if _, skipsUnfit := o.Rows[unfitRow]; o.Command != nil && (skipsUnfit || r.failsUnfit) {
-		r.parse = &lineChecker{lookahead: lookahead{scanner: r.parse}, r: r}
+		r.scanner = &commandChecker{lookahead: lookahead{scanner: r.scanner}, r: r}
 	}
 	return r, nil
 }
@@ -232,13 +229,13 @@ func NewReader(in io.Reader, name string, o ReaderOptions) (*Reader, error) {
 // open decompresses a file, and reads it as text or through a Source.
 func (r *Reader) open(in io.Reader, o *ReaderOptions) (scanner, error) {
 	file := regularFile(in)
-	raw, packed, err := scan.Decompress(in, o.Codecs)
+	raw, compression, err := scan.Decompress(in, o.Codecs)
 	if err != nil {
 		return nil, err
 	}
-	if packed != "" {
+	if compression != "" {
 		file = nil // the unpacked content has no random access
-		defer func() { r.about += ", " + packed }()
+		defer func() { r.layout += ", " + compression }()
 	}
 	format := sourceFormat(raw, r.name, o)
 	if o.Sheet != "" && format != XLSX {
@@ -253,37 +250,38 @@ func (r *Reader) open(in io.Reader, o *ReaderOptions) (scanner, error) {
 	if err := refuseBinary(raw); err != nil {
 		return nil, err
 	}
-	t, err := scan.Decode(raw, o.Encoding, o.Codecs, o.MaxRecord)
+	text, err := scan.Decode(raw, o.Encoding, o.Codecs, o.MaxRecord)
 	if err != nil {
 		return nil, err
 	}
-	return r.openFormat(t, o)
+	return r.openFormat(text, o)
 }
 
 // openFormat detects the format of a text, and returns its scanner.
-func (r *Reader) openFormat(t *scan.Text, o *ReaderOptions) (scanner, error) {
-	format, err := r.detect(t, o)
+func (r *Reader) openFormat(text *scan.Text, o *ReaderOptions) (scanner, error) {
+	format, err := r.detect(text, o)
 	if err != nil {
 		return nil, err
 	}
 	r.isJSON = format == JSON || format == Lines
 	switch format {
 	case CSV, TSV:
-		return r.openTable(t, format, o)
+		return r.openTable(text, format, o)
 	case Text:
-		r.about = "lines of text"
-		return r.openLines(t, o)
+		r.layout = "lines of text"
+		return r.openLines(text, o)
 	}
-	r.about = "JSON"
-	return r.openJSON(t, format, o)
+	r.layout = "JSON"
+	return r.openJSON(text, format, o)
 }
 
 // Next returns the next record, or io.EOF after the last one. Other errors are *FileError.
 func (r *Reader) Next() (Record, error) {
-	rec, err := r.parse.next()
+	rec, err := r.scanner.next()
 	if err != nil && !errors.Is(err, io.EOF) {
-		return Record{}, r.wrap(err)
+		return Record{}, r.fileError(err)
 	}
+	// At the end of the file, report the skipped rows once.
 	if err != nil && r.skipped > 0 {
 		r.note("--rows has left out %d of its rows", r.skipped)
 		r.skipped = 0
@@ -296,11 +294,15 @@ func (r *Reader) Next() (Record, error) {
 }
 
 // Layout describes the detected format in a few words.
-func (r *Reader) Layout() string { return r.about }
+func (r *Reader) Layout() string { return r.layout }
 
 // Notes returns remarks about the detected format for the user. They are complete after the
 // last record.
 func (r *Reader) Notes() []string { return r.notes }
+
+// Rules returns the remarks so far that are the same for all files of one format, so that the
+// caller can show each only once. They have nothing to do with RowRules. The list only grows.
+func (r *Reader) Rules() []string { return r.formatNotes }
 
 // IsJSON reports whether the file holds JSON values, not rows or lines of text.
 func (r *Reader) IsJSON() bool { return r.isJSON }
@@ -319,10 +321,14 @@ func (r *Reader) Close() (err error) {
 	return err
 }
 
-func (r *Reader) wrap(err error) error {
+// fileError returns err as a *FileError, with its line if it has one.
+func (r *Reader) fileError(err error) error {
 	e := &FileError{File: r.name, Err: err}
 	if line, ok := errors.AsType[*scan.LineError](err); ok {
 		e.Line, e.IsRow, e.Err = line.Line, r.hasRows, line.Err
 	}
 	return e
 }
+
+// errorAt returns an error whose message continues a sentence that begins with a line.
+func errorAt(line int, format string, args ...any) error { return scan.Errorf(line, format, args...) }

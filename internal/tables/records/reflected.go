@@ -2,6 +2,7 @@ package records
 
 import (
 	"encoding/json/jsontext"
+	"go/token"
 	"go/types"
 	"reflect"
 	"strings"
@@ -25,18 +26,19 @@ func (known checkedTypes) of(t reflect.Type) types.Type {
 	}
 	packageName, _, _ := strings.Cut(t.String(), ".")
 	pkg := types.NewPackage(t.PkgPath(), packageName)
-	named := types.NewNamed(types.NewTypeName(0, pkg, t.Name(), nil), nil, nil)
+	named := types.NewNamed(types.NewTypeName(token.NoPos, pkg, t.Name(), nil), nil, nil)
 	known[t] = named
 	named.SetUnderlying(known.underlying(t))
 	for _, m := range unmarshalers {
 		if reflect.PointerTo(t).Implements(m.implemented) {
-			receiver := types.NewParam(0, pkg, "", named)
-			named.AddMethod(types.NewFunc(0, pkg, m.name, types.NewSignatureType(receiver, nil, nil, nil, nil, false)))
+			receiver := types.NewParam(token.NoPos, pkg, "", named)
+			named.AddMethod(types.NewFunc(token.NoPos, pkg, m.name, types.NewSignatureType(receiver, nil, nil, nil, nil, false)))
 		}
 	}
 	return named
 }
 
+// unmarshalers are the methods by which a type reads JSON. TypeOf looks only at their names.
 var unmarshalers = []struct {
 	name        string
 	implemented reflect.Type
@@ -46,6 +48,7 @@ var unmarshalers = []struct {
 	{"UnmarshalText", reflect.TypeFor[interface{ UnmarshalText([]byte) error }]()},
 }
 
+// underlying translates the structure of a type, without its name and methods.
 func (known checkedTypes) underlying(t reflect.Type) types.Type {
 	switch t.Kind() {
 	case reflect.Pointer:
@@ -60,7 +63,7 @@ func (known checkedTypes) underlying(t reflect.Type) types.Type {
 		var fields []*types.Var
 		var tags []string
 		for f := range t.Fields() {
-			fields = append(fields, types.NewField(0, types.NewPackage(f.PkgPath, ""), f.Name, known.of(f.Type), f.Anonymous))
+			fields = append(fields, types.NewField(token.NoPos, types.NewPackage(f.PkgPath, ""), f.Name, known.of(f.Type), f.Anonymous))
 			tags = append(tags, string(f.Tag))
 		}
 		return types.NewStruct(fields, tags)
@@ -69,9 +72,10 @@ func (known checkedTypes) underlying(t reflect.Type) types.Type {
 			return types.NewInterfaceType(nil, nil)
 		}
 	}
+	// The kinds of numbers, strings and bools have the names of predeclared types.
 	if basic := types.Universe.Lookup(t.Kind().String()); basic != nil {
 		return basic.Type()
 	}
-	// stands for channels, functions and other interfaces, which JSON cannot hold either
+	// unsafe.Pointer stands for channels, functions and other interfaces: JSON holds none of them.
 	return types.Typ[types.UnsafePointer]
 }

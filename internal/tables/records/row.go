@@ -9,19 +9,20 @@ import (
 	"farm/internal/tables/scan"
 )
 
-// row is a row of a table.
+// row is a row of a table. Its methods and the functions of this file tell headers, comments and
+// data apart. A row without cells marks the end of the table.
 type row struct {
-	cells  []Cell
-	line   int
-	size   int      // bytes, with the end of the line
-	lines  string   // the text of the row if it spans several lines, or else ""
-	exact  []byte   // the record that farm wrote into this row, if a Source knows it
-	values [][]byte // for each column, its member of that record if this is an object
-	marks  RowMarks
+	cells         []Cell
+	line          int
+	size          int      // bytes, with the end of the line
+	multilineText string   // the text of the row if it spans several lines, or else ""
+	original      []byte   // the record that farm wrote into this row, if a Source knows it
+	values        [][]byte // for each column, its member of that record if this is an object
+	marks         RowMarks
 }
 
-// empty reports whether no cell has a value.
-func (r *row) empty() bool { return !slices.ContainsFunc(r.cells, hasText) }
+// isEmpty reports whether no cell has a value.
+func (r *row) isEmpty() bool { return !slices.ContainsFunc(r.cells, hasText) }
 
 func hasText(c Cell) bool  { return c.Text != "" }
 func isQuoted(c Cell) bool { return c.quoted }
@@ -29,8 +30,8 @@ func isQuoted(c Cell) bool { return c.quoted }
 // isBare reports whether a cell has a text without quotation marks.
 func isBare(c Cell) bool { return c.Text != "" && !c.quoted }
 
-// filled returns the number of cells with a value.
-func (r *row) filled() int {
+// countFilled returns the number of cells with a value.
+func (r *row) countFilled() int {
 	n := 0
 	for _, c := range r.cells {
 		if c.Text != "" {
@@ -56,8 +57,8 @@ func (r *row) texts() []string {
 	return texts
 }
 
-// text returns the cells of a row for a message.
-func (r *row) text() string { return quote(strings.TrimRight(strings.Join(r.texts(), ", "), ", ")) }
+// describe returns the cells of a row for a message.
+func (r *row) describe() string { return quote(strings.TrimRight(strings.Join(r.texts(), ", "), ", ")) }
 
 // hasHash reports whether the row begins with #.
 func (r *row) hasHash() bool {
@@ -66,13 +67,13 @@ func (r *row) hasHash() bool {
 
 // hasNumber reports whether a cell is a number that is unlikely to be a name.
 func (r *row) hasNumber() bool {
-	return slices.ContainsFunc(r.cells, func(c Cell) bool { return isUnlikeName(c.Text) })
+	return slices.ContainsFunc(r.cells, func(c Cell) bool { return isNonYearNumber(c.Text) })
 }
 
-// isUnlikeName reports whether a text is a number. Years do not count, because they often name
+// isNonYearNumber reports whether a text is a number. Years do not count, because they often name
 // columns.
-func isUnlikeName(s string) bool {
-	isYear := digits(s) && len(s) == 4 && s >= "1800" && s < "2100"
+func isNonYearNumber(s string) bool {
+	isYear := isAllDigits(s) && len(s) == 4 && s >= "1800" && s < "2100"
 	_, isNumber := parseNumber(s)
 	return isNumber && !isYear
 }
@@ -94,10 +95,12 @@ func (r *row) isWordAboveValues(i int, below []row) bool {
 	}
 	values := 0
 	for _, other := range below {
-		if i >= len(other.cells) || other.cells[i].Text == "" || isPlaceholder(other.cells[i].Text) || other.cells[i].Text == r.cells[i].Text {
+		// Missing values and repetitions of the word say nothing about the column.
+		cell := cellAt(other.cells, i)
+		if cell.Text == "" || isPlaceholder(cell.Text) || cell.Text == r.cells[i].Text {
 			continue
 		}
-		if !isValue(other.cells[i]) {
+		if !isValue(cell) {
 			return false
 		}
 		values++
@@ -122,18 +125,20 @@ func (s textRows) next() (row, error) {
 	parsed, err := s.rows.Next()
 	switch {
 	case errors.Is(err, io.EOF):
-		// A row without cells marks the end.
 		return row{}, nil
 	case err != nil:
 		return row{}, err
 	case len(parsed.Cells) > MaxColumns:
 		return row{}, tooWide(parsed.Line)
 	}
-	r := row{cells: make([]Cell, len(parsed.Cells)), line: parsed.Line, size: parsed.Size, lines: parsed.Lines}
+	r := row{cells: make([]Cell, len(parsed.Cells)), line: parsed.Line, size: parsed.Size, multilineText: parsed.Lines}
 	for i, text := range parsed.Cells {
-		r.cells[i].Text, r.cells[i].quoted = Unescape(text), len(parsed.Quoted) > 0 && parsed.Quoted[i]
+		r.cells[i].Text = Unescape(text)
+		r.cells[i].quoted = len(parsed.Quoted) > 0 && parsed.Quoted[i]
 	}
 	return r, nil
 }
 
-func tooWide(line int) error { return at(line, "has more than %d columns: %w", MaxColumns, ErrLimit) }
+func tooWide(line int) error {
+	return errorAt(line, "has more than %d columns: %w", MaxColumns, ErrLimit)
+}

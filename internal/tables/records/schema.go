@@ -10,9 +10,9 @@ import (
 	"farm/internal/base/text/jsonfit"
 )
 
-// Schema describes the JSON that the values of a Go type produce. Files with types take theirs from
-// it. It differs from Type, which describes what a Go type accepts: other methods decide about each
-// direction.
+// Schema describes the JSON that the values of a Go type produce. A file that stores types, such as
+// Parquet, takes the types of its columns from it. A Type describes the other direction, and can
+// differ: it follows the Unmarshal methods, and a Schema the Marshal methods.
 //
 // The kinds Any and Other stand for any JSON. Each value can be null.
 type Schema struct {
@@ -103,19 +103,20 @@ func isErrorType(t types.Type) bool { return types.Identical(t, types.Universe.L
 
 // schemaMaker makes the schema of one type.
 type schemaMaker struct {
-	open   []types.Type // the types around the current one
-	fields int          // number of fields so far
+	enclosing []types.Type // the types around the current one
+	fields    int          // number of fields so far
 
 	unexported bool // include the unexported fields of the user's types
 }
 
 func (m *schemaMaker) schema(t types.Type) *Schema {
 	t = types.Unalias(t)
-	if len(m.open) == maxSchemaLevels || slices.ContainsFunc(m.open, func(outer types.Type) bool { return types.Identical(outer, t) }) {
+	isRecursive := slices.ContainsFunc(m.enclosing, func(outer types.Type) bool { return types.Identical(outer, t) })
+	if isRecursive || len(m.enclosing) == maxSchemaLevels {
 		return &Schema{Kind: Other}
 	}
-	m.open = append(m.open, t)
-	defer func() { m.open = m.open[:len(m.open)-1] }()
+	m.enclosing = append(m.enclosing, t)
+	defer func() { m.enclosing = m.enclosing[:len(m.enclosing)-1] }()
 	if s := schemaByMethod(t); s != nil {
 		return s
 	}
@@ -165,33 +166,40 @@ func schemaByMethod(t types.Type) *Schema {
 	switch name := types.TypeString(target, nil); {
 	case name == "time.Duration":
 		return &Schema{Kind: Integer, Bits: 64, Duration: true}
-	case isTimeMethod(methodOf(t, "MarshalJSON", true)): // also of a struct that embeds a time
+	case isTimeMethod(methodOf(t, "MarshalJSON")): // also of a struct that embeds a time
 		return &Schema{Kind: Time}
 	case name == "encoding/json.Number", hasJSONWriter(t):
 		return &Schema{Kind: Other}
-	case isErrorType(t), methodOf(t, "MarshalText", false) != nil:
+	case isErrorType(t), hasValueMethod(t, "MarshalText"):
 		return &Schema{Kind: String}
-	case methodOf(t, "MarshalText", true) != nil: // encoding/json calls it only for some values
+	case methodOf(t, "MarshalText") != nil: // encoding/json calls it only for some values
 		return &Schema{Kind: Other}
 	}
 	return nil
 }
 
-// methodOf returns a method of a type, or nil. With addressable, the methods of a pointer to it
-// count too.
-func methodOf(t types.Type, name string, addressable bool) *types.Func {
-	found, _, _ := types.LookupFieldOrMethod(t, addressable, nil, name)
-	method, _ := found.(*types.Func)
+// methodOf returns a method of a type or of a pointer to it, or nil.
+func methodOf(t types.Type, name string) *types.Func {
+	obj, _, _ := types.LookupFieldOrMethod(t, true /* addressable */, nil, name)
+	method, _ := obj.(*types.Func)
 	return method
+}
+
+// hasValueMethod reports whether a type has a method even for a value that is not addressable.
+func hasValueMethod(t types.Type, name string) bool {
+	obj, _, _ := types.LookupFieldOrMethod(t, false /* addressable */, nil, name)
+	_, ok := obj.(*types.Func)
+	return ok
 }
 
 // hasJSONWriter reports whether a type or its pointer has its own method to write JSON. It is the
 // counterpart of plainjson.WritesJSON for go/types.
 func hasJSONWriter(t types.Type) bool {
-	streams := methodOf(t, "MarshalJSONTo", true)
-	return methodOf(t, "MarshalJSON", true) != nil || (streams != nil && streams.Pkg().Path() != "encoding/json")
+	streams := methodOf(t, "MarshalJSONTo")
+	return methodOf(t, "MarshalJSON") != nil || (streams != nil && streams.Pkg().Path() != "encoding/json")
 }
 
+// isTimeMethod reports whether a method, which can be nil, comes from package time.
 func isTimeMethod(method *types.Func) bool {
 	return method != nil && method.Pkg().Path() == "time"
 }
@@ -215,7 +223,7 @@ func bitsOf(b *types.Basic) int { return 8 * int(types.SizesFor("gc", "amd64").S
 // keySchema returns the schema of the keys of a map, or nil if they have no text.
 func keySchema(key types.Type) *Schema {
 	b, basic := key.Underlying().(*types.Basic)
-	switch hasText := methodOf(key, "MarshalText", false) != nil; {
+	switch hasText := hasValueMethod(key, "MarshalText"); {
 	case basic && !hasText && b.Info()&types.IsInteger != 0:
 		return basicSchema(b)
 	case basic, hasText:
@@ -248,31 +256,32 @@ func (m *schemaMaker) structSchema(s *types.Struct) *Schema {
 type writtenField struct {
 	name     string
 	typ      types.Type
-	pointers string // the embedded pointers that lead to the field, as in "A.B*"; "": none
+	pointers string // the result of embeddedPointerChain for the field
 
 	quoted, omitEmpty, omitZero bool
 }
 
 // writtenFields returns the fields of a struct and of the structs that it embeds. With unexported,
 // it adds the user's unexported fields, unless another field has the same name apart from case.
-func writtenFields(s *types.Struct, unexported bool) (all []*writtenField) {
+func writtenFields(s *types.Struct, unexported bool) (written []*writtenField) {
 	fields := jsonfields.OfChecked(s)
 	for _, f := range fields {
+		// isRival and isTaken look for another field with the name of f.
 		isRival := func(other jsonfields.Field[types.Type]) bool {
 			return other.Fate == jsonfields.Shown && strings.EqualFold(other.Key, f.Name)
 		}
 		isTaken := func() bool {
-			return slices.ContainsFunc(fields, isRival) || slices.ContainsFunc(all, func(w *writtenField) bool { return strings.EqualFold(w.name, f.Name) })
+			return slices.ContainsFunc(fields, isRival) || slices.ContainsFunc(written, func(w *writtenField) bool { return strings.EqualFold(w.name, f.Name) })
 		}
 		isAdded := unexported && f.Fate == jsonfields.Unexported && isUsersData(jsonfields.Vars(s, f.Path)[len(f.Path)-1]) && !isTaken()
 		if f.Fate == jsonfields.Shown || isAdded {
-			all = append(all, &writtenField{
-				name: f.Key, typ: f.Type, pointers: pointersTo(s, f.Path), omitEmpty: f.OmitEmpty, omitZero: f.OmitZero,
+			written = append(written, &writtenField{
+				name: f.Key, typ: f.Type, pointers: embeddedPointerChain(s, f.Path), omitEmpty: f.OmitEmpty, omitZero: f.OmitZero,
 				quoted: f.Quoted && !hasJSONWriter(f.Type),
 			})
 		}
 	}
-	return all
+	return written
 }
 
 // isUsersData reports whether the user has declared a field, and whether it is more than a lock, a

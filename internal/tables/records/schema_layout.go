@@ -10,9 +10,10 @@ type rowLayout struct {
 	whole bool          // a list or map is not spread over columns
 }
 
-// Spreading has the names for the elements or keys of a column that holds whole lists or maps.
+// Spreading belongs to a column that holds whole lists or maps, as in Parquet. It has the names
+// that their members get if a reader spreads them over columns, as a CSV file has them.
 type Spreading struct {
-	numbered string // begins the names for elements
+	numbered string // begins the names for elements, as "column" does column1
 	// Prefix comes before a name that another column has. It is empty if the table has no other
 	// columns.
 	Prefix string
@@ -26,18 +27,19 @@ func (s Spreading) ElementColumn(i int) string { return s.numbered + strconv.Ito
 // begins the names for elements.
 func layoutOf(s *Schema, nested bool, single, numbered string) (l rowLayout) {
 	switch {
-	// The schema says nothing about the columns.
 	case s == nil, s.Kind == Any, s.Kind == Other, s.Elem != nil && s.Elem.Kind == Any:
+		return rowLayout{} // the schema says nothing about the columns
 	case s.Tuple:
 		for i, f := range s.Fields {
 			l.fixed = append(l.fixed, SchemaField{numbered + strconv.Itoa(i+1), f.Schema})
 		}
 	case s.Kind == Struct:
 		l.fixed = s.Fields
-	case s.Elem != nil && !nested:
+	case s.Elem != nil && !nested: // a list or map gets a column for each member
 		l.rest = s.Elem
 	default:
-		l.fixed, l.whole = []SchemaField{{single, s}}, s.Elem != nil
+		l.fixed = []SchemaField{{Name: single, Schema: s}}
+		l.whole = s.Elem != nil
 	}
 	return l
 }

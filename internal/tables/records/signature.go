@@ -12,6 +12,9 @@ import (
 	"farm/internal/base/text/jsonfit"
 )
 
+// This file checks, before a pipeline runs, that the results of one job can be the inputs of the
+// next. It compares the Types of the two functions, and needs no values.
+
 // Signature has the types of a function. A type is nil if it is not known.
 type Signature struct {
 	Inputs  *Type // see Parameters
@@ -26,7 +29,8 @@ func SignatureOf(sig *types.Signature) Signature {
 	if sig == nil {
 		return Signature{}
 	}
-	s, values := Signature{Inputs: Parameters(sig)}, jsonfit.Values(sig)
+	s := Signature{Inputs: Parameters(sig)}
+	values := jsonfit.Values(sig)
 	if len(values) == 1 {
 		s.Results = TypeOf(values[0].Type())
 		return s
@@ -35,7 +39,8 @@ func SignatureOf(sig *types.Signature) Signature {
 	var names []string
 	for _, v := range values {
 		t := TypeOf(v.Type())
-		s.Results.Fields, names = append(s.Results.Fields, Field{Type: t}), append(names, t.Name)
+		s.Results.Fields = append(s.Results.Fields, Field{Type: t})
+		names = append(names, t.Name)
 	}
 	if len(names) > 0 {
 		s.Results.Name = "(" + strings.Join(names, ", ") + ")"
@@ -84,13 +89,14 @@ func CheckAllFit(from, to *Type, exact bool) error {
 }
 
 func checkFit(from, to *Type, exact bool) error {
-	err := comparison{seen: map[[2]string]bool{}, exact: exact}.fit(from, to)
+	err := comparison{seen: map[[2]string]bool{}, exact: exact}.check(from, to)
 	if err == nil || errors.Is(err, errPrivate) {
 		return err
 	}
 	return fmt.Errorf("%w. Let the function take what that job gives it: %s", err, from.Name)
 }
 
+// errPrivate ends the message about an unexported field whose value would be lost.
 var errPrivate = errors.New("so it would arrive as zero; export it, or give it the tag `json:\"-\"`")
 
 // qualifier matches the name of a package in that of a type.
@@ -102,51 +108,55 @@ func sameType(a, b *Type) bool {
 	return !a.Tuple && qualifier.ReplaceAllString(a.Name, "") == qualifier.ReplaceAllString(b.Name, "")
 }
 
+// comparison is the state of one call of CheckFit.
 type comparison struct {
 	seen  map[[2]string]bool // the pairs of types that are being compared, so that recursive types have an end
 	exact bool               // the values keep their unexported fields, unless the declarations differ
 }
 
-func (c comparison) fit(from, to *Type) error {
+// check returns an error if the JSON of the type from cannot fill the type to.
+func (c comparison) check(from, to *Type) error {
 	from, to = from.complete(), to.complete()
 	pair := [2]string{from.Name, to.Name}
-	// from.writes means that the type has its own method to write JSON. Only the values can then
-	// tell whether they fit, so accept the pair.
-	isOpen := from.writes || from.hasAnyForm() || to.hasAnyForm()
+	// If a type has its own methods for JSON, or takes any value, only the values can tell whether
+	// they fit, so accept the pair. A time has such methods too, but its form is known.
+	isOpen := from.hasMarshaler || from.hasAnyForm() || to.hasAnyForm()
 	if c.seen[pair] || (isOpen && from.Kind != Time) || from.Quoted || to.Quoted {
 		return nil
 	}
 	c.seen[pair] = true
-	isList := from.Kind == List || (from.Kind == Bytes && from.array) // a slice of bytes is a text
+	isList := from.Kind == List || (from.Kind == Bytes && from.isArray) // a slice of bytes is a text
 	switch {
 	case from.Kind == Time:
 		if slices.Contains([]Kind{Time, String, Any, Other}, to.Kind) {
 			return nil
 		}
+		return misfitError(from, to)
 	case from.Tuple || to.Tuple:
-		return c.tuple(from, to)
+		return c.checkTuple(from, to)
 	case isList && (to.Kind == List || to.Kind == Bytes):
-		if !from.array || !to.resizes(from.length) {
-			return c.fit(from.Elem, to.Elem)
+		if from.isArray && to.lengthDiffers(from.length) {
+			return misfitError(from, to)
 		}
+		return c.check(from.Elem, to.Elem)
 	case from.Kind == Struct && to.Kind == Struct:
-		return c.structs(from, to)
+		return c.checkStructs(from, to)
 	case from.Kind == Struct && to.Kind == Map:
-		return c.fields(from, to.Elem)
+		return c.checkFields(from, to.Elem)
 	case from.Kind == Map && to.Kind == Map:
-		return c.fit(from.Elem, to.Elem)
+		return c.check(from.Elem, to.Elem)
 	case from.Kind == to.Kind, from.isNumber() && to.isNumber(), from.Kind == String && to.Kind == Time:
 		return nil
 	case from.Kind == Map && to.Kind == Struct: // only the values have the names
 		return nil
 	}
-	return misfit(from, to)
+	return misfitError(from, to)
 }
 
-// fields compares each field of a struct with one type.
-func (c comparison) fields(from, to *Type) error {
+// checkFields compares each field of a struct with one type.
+func (c comparison) checkFields(from, to *Type) error {
 	for _, f := range from.Fields {
-		if err := c.fit(f.Type, to); err != nil {
+		if err := c.check(f.Type, to); err != nil {
 			return fmt.Errorf("field %s: %w", f.Name, err)
 		}
 	}
@@ -156,23 +166,23 @@ func (c comparison) fields(from, to *Type) error {
 // hasAnyForm reports whether a type does not show the form of its JSON.
 func (t *Type) hasAnyForm() bool { return t.Kind == Any || t.Kind == Other || t.method != noMethod }
 
-func misfit(from, to *Type) error { return fmt.Errorf("%s does not fit %s", from.Name, to.Name) }
+func misfitError(from, to *Type) error { return fmt.Errorf("%s does not fit %s", from.Name, to.Name) }
 
 func (t *Type) isNumber() bool { return t.Kind == Integer || t.Kind == Float }
 
-// tuple compares several results or several parameters, which JSON has as a list, with a list or
-// with each other.
-func (c comparison) tuple(from, to *Type) error {
+// checkTuple compares several results or several parameters, which JSON has as a list, with a list
+// or with each other.
+func (c comparison) checkTuple(from, to *Type) error {
 	count := len(from.Fields)
 	if !from.Tuple {
 		count = len(to.Fields)
 	}
 	given, wanted := from.elements(count), to.elements(count)
 	if count == 0 || len(given) != count || len(wanted) != count {
-		return misfit(from, to)
+		return misfitError(from, to)
 	}
 	for i := range count {
-		if err := c.fit(given[i], wanted[i]); err != nil {
+		if err := c.check(given[i], wanted[i]); err != nil {
 			return err
 		}
 	}
@@ -182,7 +192,7 @@ func (c comparison) tuple(from, to *Type) error {
 // elements returns the types in a Tuple, or count times the element type of a list that can have
 // count elements. It returns nil for other types.
 func (t *Type) elements(count int) (list []*Type) {
-	if t.Kind == List && !t.resizes(count) {
+	if t.Kind == List && !t.lengthDiffers(count) {
 		return slices.Repeat([]*Type{t.Elem}, count)
 	}
 	if !t.Tuple {
@@ -194,12 +204,14 @@ func (t *Type) elements(count int) (list []*Type) {
 	return list
 }
 
-// structs compares two structs. The receiving struct may omit fields. It may have further fields
-// only if they are optional.
-func (c comparison) structs(from, to *Type) error {
+// checkStructs compares two structs. The receiving struct may omit fields. It may have further
+// fields only if they are optional.
+func (c comparison) checkStructs(from, to *Type) error {
 	if len(to.Fields) == 0 && len(to.Private) > 0 && len(from.Fields) > 0 {
 		return fmt.Errorf("%s has no exported field, so JSON cannot set it", to.Name)
 	}
+	// Types of one name can still have different declarations. c is a copy, so this concerns only
+	// these structs and their parts.
 	c.exact = c.exact && slices.Equal(from.Private, to.Private) && slices.Equal(from.Names(), to.Names())
 	if name := sharedPrivate(from, to); name != "" && !c.exact {
 		return fmt.Errorf("the field %s of %s is not exported, %w", name, to.Name, errPrivate)
@@ -218,7 +230,7 @@ func (c comparison) structs(from, to *Type) error {
 			return fmt.Errorf("%s has the field %s, which is no pointer and lacks the tag option omitempty, but the JSON of %s has the fields %q",
 				to.Name, f.Name, from.Name, from.Names())
 		}
-		if err := c.fit(source, f.Type); err != nil {
+		if err := c.check(source, f.Type); err != nil {
 			return fmt.Errorf("field %s: %w", f.Name, err)
 		}
 	}
@@ -233,7 +245,8 @@ var stateOfMessage = []string{"state", "sizeCache", "unknownFields"}
 func sharedPrivate(from, to *Type) string {
 	isMessage := slices.Contains(to.Private, "sizeCache")
 	for _, name := range to.Private {
-		if name != "_" && slices.Contains(from.Private, name) && (!isMessage || !slices.Contains(stateOfMessage, name)) {
+		holdsData := name != "_" && (!isMessage || !slices.Contains(stateOfMessage, name))
+		if holdsData && slices.Contains(from.Private, name) {
 			return name
 		}
 	}

@@ -15,6 +15,10 @@ import (
 	"farm/internal/tables/scan"
 )
 
+// This file reads the formats that are not text, workbooks and Parquet, through a Source from
+// another package. Reader.openSource chooses the table and finds its header, and sourceRows passes
+// its rows to a tableReader.
+
 // MaxCopy is the largest size in bytes of a workbook or Parquet file that is compressed or
 // comes through a pipe. These formats need random access, so the reader copies such a file to a
 // temporary one.
@@ -44,7 +48,8 @@ type RecordSource interface {
 	Record() json.RawMessage
 }
 
-// RuleSource is a Source with remarks that are the same for all files of one kind.
+// RuleSource is a Source with remarks that are the same for all files of its format, which
+// Reader.Rules returns.
 type RuleSource interface {
 	Source
 	// Rules returns these remarks so far. The list only grows.
@@ -112,7 +117,9 @@ func sourceFormat(raw *bufio.Reader, path string, o *ReaderOptions) Format {
 	switch format := cmp.Or(o.Format, FormatOf(path)); {
 	case format == XLSX, format == Parquet, format == NPY:
 		// Earlier releases wrote JSON Lines under these names.
-		if first, err := raw.Peek(1); o.Format == Auto && err == nil && strings.IndexByte(`{["-0123456789tfn`, first[0]) >= 0 {
+		const firstBytesOfJSON = `{["-0123456789tfn`
+		first, err := raw.Peek(1)
+		if o.Format == Auto && err == nil && strings.IndexByte(firstBytesOfJSON, first[0]) >= 0 {
 			return Auto
 		}
 		return format
@@ -135,15 +142,15 @@ func regularFile(in io.Reader) *io.SectionReader {
 	if !ok {
 		return nil
 	}
-	st, err := f.Stat()
-	if err != nil || !st.Mode().IsRegular() {
+	info, err := f.Stat()
+	if err != nil || !info.Mode().IsRegular() {
 		return nil
 	}
-	at, err := f.Seek(0, io.SeekCurrent)
+	offset, err := f.Seek(0, io.SeekCurrent)
 	if err != nil {
 		return nil
 	}
-	return io.NewSectionReader(f, at, st.Size()-at)
+	return io.NewSectionReader(f, offset, info.Size()-offset)
 }
 
 // temporaryCopy copies at most limit bytes to a file that disappears when it is closed.
@@ -188,59 +195,38 @@ func (r *Reader) openSource(in io.Reader, file *io.SectionReader, format Format,
 	if err != nil {
 		return nil, err
 	}
-	source, rows, table, sample := chosen.rows.source, chosen.rows, chosen.table, chosen.sample
-	rows.r = r
-	rows.forwardNotes() // the notes have waited until this table was chosen
-	var names []Cell
-	if columns := source.Columns(); columns == nil {
-		names, err = table.readHeader(&chosen.reading, o.Header)
-		sample = table.data(sample)
-		for _, r := range sample { // a sheet does not store empty cells at the end of its header
-			names = append(names, make([]Cell, max(len(r.cells)-len(names), 0))...)
-		}
-		if table.header > 0 {
-			table.headerRow.cells = names
-		}
-		if err == nil && o.Header == 0 {
-			err = table.checkHeader(&chosen.reading)
-		}
-		if err != nil {
-			return nil, err
-		}
-	} else {
-		if o.Header != 0 {
-			return nil, fmt.Errorf("has the format %s, which stores the names of its columns: remove --header", format)
-		}
-		// The names are stored apart from the rows, so even an empty name is taken literally.
-		table.hasStoredNames, table.literal = true, true
-		for _, name := range columns {
-			names = append(names, Cell{Text: rows.name(name), quoted: true, trimmed: rows.name(name) != name})
-		}
+	source = chosen.rows.source
+	chosen.rows.reader = r
+	chosen.rows.forwardNotes() // the notes have waited until this table was chosen
+	names, sample, err := chosen.readNames(format, o)
+	if err != nil {
+		return nil, err
 	}
-	if err := table.begin(names, sample, o); err != nil {
+	table := chosen.table
+	if err := table.prepare(names, sample, o); err != nil {
 		return nil, err
 	}
 	if r.survey.collects() {
-		r.survey.describe(source, table.columns)
+		r.survey.addStatedTypes(source, table.columns)
 	}
-	r.about = source.Layout() + ", " + tableOf(len(names))
-	if table.header > 0 {
-		r.about += fmt.Sprintf(", header in row %d", table.header)
+	r.layout = source.Layout() + ", " + tableOf(len(names))
+	if table.headerLine > 0 {
+		r.layout += fmt.Sprintf(", header in row %d", table.headerLine)
 	}
 	return table, nil
 }
 
 // sourceTable is the beginning of a table of a Source.
 type sourceTable struct {
-	rows    *sourceRows
-	table   *tableReader
-	sample  []row
-	reading reading
+	rows   *sourceRows
+	table  *tableReader
+	sample []row
+	guess  layoutGuess
 }
 
 // beginTable reads the first rows of a Source, and looks for the header.
 func (r *Reader) beginTable(source Source, o *ReaderOptions) (t sourceTable, err error) {
-	t.rows = &sourceRows{source: source, max: o.MaxRecord, keepSpaces: o.KeepSpaces}
+	t.rows = &sourceRows{source: source, maxRecord: o.MaxRecord, keepSpaces: o.KeepSpaces}
 	t.table = r.newTable(t.rows, o)
 	// A Source may omit the empty cells at the end of a row.
 	t.table.ragged = true
@@ -249,30 +235,76 @@ func (r *Reader) beginTable(source Source, o *ReaderOptions) (t sourceTable, err
 	}
 	rows := t.sample
 	if names := source.Columns(); names != nil {
+		// Score the stored names as if they were a header above the first row.
 		header := row{cells: make([]Cell, len(names))}
 		for i, name := range names {
 			header.cells[i].Text = name
 		}
 		rows = append([]row{header}, rows[:min(len(rows), 1)]...)
 	}
-	t.reading = t.table.readingOf(rows, o.Header)
+	t.guess = t.table.guessLayout(rows, o.Header)
 	return t, nil
 }
 
-// rank rates a sheet as the table for the work. From the best to the worst, it has: all names that
-// the work needs (4), some of them (3), columns of data (2), any rows (1), or nothing (0).
-func (t *sourceTable) rank() int {
-	g := &t.reading
-	if len(g.rows) == 0 {
-		return 0
+// readNames returns the names of the columns, which are in a header or stored apart, and the rows
+// of the sample below them.
+func (t *sourceTable) readNames(format Format, o *ReaderOptions) (names []Cell, sample []row, err error) {
+	table := t.table
+	if columns := t.rows.source.Columns(); columns != nil {
+		if o.Header != 0 {
+			return nil, nil, fmt.Errorf("has the format %s, which stores the names of its columns: remove --header", format)
+		}
+		table.hasStoredNames = true
+		table.mayBeFromFarm = true // so that even an empty name is taken literally
+		for _, stored := range columns {
+			name := t.rows.name(stored)
+			names = append(names, Cell{Text: name, quoted: true, trimmed: name != stored})
+		}
+		return names, t.sample, nil
 	}
-	h, below := &g.rows[g.header], g.rows[g.header+1:]
-	isTable := len(below) > 0 && (h.filled() > 1 || h.hasNumber() || h.standsAboveValues(below))
-	return 1 + boolInt(isTable && g.fit.names == 0) + 2*boolInt(g.fit.names > 0) + boolInt(g.fit.isComplete)
+	names, err = table.readHeader(&t.guess, o.Header)
+	sample = table.dataRows(t.sample)
+	for _, r := range sample { // a sheet does not store empty cells at the end of its header
+		names = append(names, make([]Cell, max(len(r.cells)-len(names), 0))...)
+	}
+	if table.headerLine > 0 {
+		table.headerRow.cells = names
+	}
+	if err == nil && o.Header == 0 {
+		err = table.checkHeader(&t.guess)
+	}
+	return names, sample, err
 }
 
-// chooseTable returns the only sheet of a workbook that suits the work best, or else the only table
-// of the source.
+// The ranks of a sheet as the table for the work, from the worst to the best.
+const (
+	rankEmpty = iota
+	rankAnyRows
+	rankDataColumns
+	rankSomeNames // the header has some of the names that the work needs
+	rankAllNames
+)
+
+// rank rates a sheet as the table for the work.
+func (t *sourceTable) rank() int {
+	guess := &t.guess
+	switch {
+	case len(guess.rows) == 0:
+		return rankEmpty
+	case guess.score.isComplete:
+		return rankAllNames
+	case guess.score.matchedNames > 0:
+		return rankSomeNames
+	}
+	header, below := &guess.rows[guess.header], guess.rows[guess.header+1:]
+	if len(below) > 0 && (header.countFilled() > 1 || header.hasNumber() || header.standsAboveValues(below)) {
+		return rankDataColumns
+	}
+	return rankAnyRows
+}
+
+// chooseTable returns the table of a source. Of several sheets it takes the one with the best rank,
+// and returns an error if they tie.
 func (r *Reader) chooseTable(source Source, o *ReaderOptions) (sourceTable, error) {
 	best, firstErr := r.beginTable(source, o)
 	book, ok := source.(ChoosingSource)
@@ -280,48 +312,48 @@ func (r *Reader) chooseTable(source Source, o *ReaderOptions) (sourceTable, erro
 		return best, firstErr
 	}
 	names := book.Tables()
-	equals := []string{names[0]}
+	bestNames := []string{names[0]}
 	for _, name := range names[1:] {
 		other, err := book.OpenTable(name)
 		if err != nil {
 			return best, err
 		}
-		t, err := r.beginTable(other, o)
+		candidate, err := r.beginTable(other, o)
 		switch {
-		case err == nil && t.rank() > best.rank():
+		case err == nil && candidate.rank() > best.rank():
 			r.closers = append(r.closers, other)
-			best, equals = t, []string{name}
+			best, bestNames = candidate, []string{name}
 			continue
-		case err == nil && t.rank() == best.rank() && t.rank() > 0:
-			equals = append(equals, name)
+		case err == nil && candidate.rank() == best.rank() && candidate.rank() > rankEmpty:
+			bestNames = append(bestNames, name)
 		}
 		if err = errors.Join(err, other.Close()); err != nil && firstErr == nil {
 			firstErr = fmt.Errorf("sheet %s %w", quote(name), err)
 		}
 	}
 	switch {
-	case firstErr != nil && !best.reading.fit.isComplete: // the sheet that cannot be read may be the right one
+	case firstErr != nil && !best.guess.score.isComplete: // the sheet that cannot be read may be the right one
 		return best, fmt.Errorf("%w; --sheet chooses one of %s", firstErr, columnList(names))
-	case len(equals) > 1 && o.Type.Kind == Struct && !best.reading.fit.isComplete:
-		return best, fmt.Errorf("has no sheet with the columns %s; --sheet chooses one of %s", columnList(o.Type.lacking(nil)), columnList(names))
-	case len(equals) > 1:
-		return best, fmt.Errorf("has several sheets that fit: --sheet chooses one of %s", columnList(equals))
+	case len(bestNames) > 1 && o.Type.Kind == Struct && !best.guess.score.isComplete:
+		return best, fmt.Errorf("has no sheet with the columns %s; --sheet chooses one of %s", columnList(o.Type.missingFields(nil)), columnList(names))
+	case len(bestNames) > 1:
+		return best, fmt.Errorf("has several sheets that fit: --sheet chooses one of %s", columnList(bestNames))
 	}
-	r.note("farm reads the sheet %s", quote(equals[0]))
+	r.note("farm reads the sheet %s", quote(bestNames[0]))
 	return best, nil
 }
 
 // sourceRows reads the rows of a Source.
 type sourceRows struct {
 	source         Source
-	r              *Reader // for its notes; nil until farm has chosen this table
-	max            int
+	reader         *Reader // for its notes; nil until farm has chosen this table
+	maxRecord      int
 	ahead          []row // rows of the sample that next has not returned yet
 	ended          bool
 	forwardedNotes int // number of the source's notes that r has
 
 	keepSpaces bool
-	own        bool // farm wrote the file
+	isFromFarm bool // farm wrote the file
 }
 
 // sample returns the first rows without consuming them. It pads them with empty cells to the same
@@ -370,16 +402,16 @@ func (s *sourceRows) read() (row, error) {
 		return row{}, err
 	}
 	r := row{cells: cells, line: number, size: len(cells)}
-	r.pad(1)
+	r.pad(1) // a row without cells would mean the end
 	if source, ok := s.source.(RecordSource); ok {
-		r.exact = slices.Clone(source.Record())
+		r.original = slices.Clone(source.Record())
 	}
 	if source, ok := s.source.(MarkingSource); ok {
 		r.marks = source.Marks()
 	}
 	// Only a file that farm wrote has the original record of each row.
-	s.own = s.own || r.exact != nil
-	if r.exact == nil && !s.keepSpaces {
+	s.isFromFarm = s.isFromFarm || r.original != nil
+	if r.original == nil && !s.keepSpaces {
 		trimTexts(cells)
 	}
 	for _, c := range cells {
@@ -388,8 +420,8 @@ func (s *sourceRows) read() (row, error) {
 	switch {
 	case len(cells) > MaxColumns:
 		return row{}, tooWide(number)
-	case r.size > s.max:
-		return row{}, scan.TooLong(number, s.max)
+	case r.size > s.maxRecord:
+		return row{}, scan.TooLong(number, s.maxRecord)
 	}
 	return r, nil
 }
@@ -407,7 +439,7 @@ func trimTexts(cells []Cell) {
 // name returns the name of a column without the spaces around it. The spaces stay if farm wrote the
 // file, and with --keep-spaces.
 func (s *sourceRows) name(stored string) string {
-	if s.own || s.keepSpaces {
+	if s.isFromFarm || s.keepSpaces {
 		return stored
 	}
 	return strings.TrimSpace(stored)
@@ -415,13 +447,13 @@ func (s *sourceRows) name(stored string) string {
 
 // forwardNotes passes new notes of the source to the reader.
 func (s *sourceRows) forwardNotes() {
-	if s.r == nil {
+	if s.reader == nil {
 		return
 	}
 	notes := s.source.Notes()
-	s.r.notes = append(s.r.notes, notes[s.forwardedNotes:]...)
+	s.reader.notes = append(s.reader.notes, notes[s.forwardedNotes:]...)
 	s.forwardedNotes = len(notes)
 	if source, ok := s.source.(RuleSource); ok {
-		s.r.rules = source.Rules()
+		s.reader.formatNotes = source.Rules()
 	}
 }

@@ -2,15 +2,14 @@ package records
 
 import "strings"
 
-// maxLookahead is the number of bytes of further rows in which a reader looks for the order of day
-// and month.
-const maxLookahead = 16 << 20
+// A number such as 1,234 or a date such as 2/4/2012 has two meanings. This file learns from the
+// other cells of a column which one applies.
 
 // style describes how one column writes numbers and dates, as far as its cells have shown.
 type style struct {
-	decimal byte      // '.' or ','; 0: unknown
-	dates   DateOrder // the orders that its dates have proved
-	relied  bool      // an ambiguous date was read in that order, so the other order is an error now
+	decimal       byte      // '.' or ','; 0: unknown
+	dates         DateOrder // the orders that its dates have proved
+	reliedOnOrder bool      // an ambiguous date was read in that order, so the other order is an error now
 }
 
 // decimalSigns is a set of decimal signs.
@@ -50,7 +49,7 @@ func (n *number) provedSign() byte {
 		return 0
 	case n.decimal != 0:
 		return n.decimal
-	case strings.Contains(n.whole, "."): // thousands
+	case strings.Contains(n.whole, "."): // the point separates thousands
 		return ','
 	case strings.Contains(n.whole, ","):
 		return '.'
@@ -65,50 +64,56 @@ func (s *style) learnOrder(text string) {
 	}
 }
 
-// use selects the style for the next texts.
-func (c *converter) use(s style) { c.numbers.decimal, c.dates, c.relied = s.decimal, s.dates, s.relied }
+// setStyle selects the style for the next texts.
+func (c *converter) setStyle(s style) {
+	c.numbers.decimal = s.decimal
+	c.shownOrders, c.reliedOnOrder = s.dates, s.reliedOnOrder
+}
 
-// style returns what the converter has learned since the call of use.
-func (c *converter) style() style { return style{c.numbers.decimal, c.dates, c.relied} }
+// style returns what the converter has learned since the call of setStyle.
+func (c *converter) style() style {
+	return style{decimal: c.numbers.decimal, dates: c.shownOrders, reliedOnOrder: c.reliedOnOrder}
+}
 
-// learn determines the style of each column from the first rows, unless a survey has seen all rows.
-func (b *tableReader) learn(rows []row) {
-	for i := range b.columns {
-		col := &b.columns[i]
+// learnStyles determines the style of each column from the first rows. It begins with the style
+// that a survey of all rows has found, if there is one.
+func (tr *tableReader) learnStyles(rows []row) {
+	for i := range tr.columns {
+		col := &tr.columns[i]
 		if col.typ == nil {
 			continue
 		}
-		col.style = b.survey.styleOf(col.name)
-		b.conv.use(col.style)
+		col.style = tr.survey.styleOf(col.name)
+		tr.conv.setStyle(col.style)
 		for _, r := range rows {
 			if i < len(r.cells) && r.cells[i].Kind == TextCell {
-				b.conv.learn(r.cells[i].Text, col.typ)
+				tr.conv.learnStyle(r.cells[i].Text, col.typ)
 			}
 		}
-		col.style = b.conv.style()
+		col.style = tr.conv.style()
 	}
 }
 
-// learn records what a text for a type shows about the style of its column.
-func (c *converter) learn(text string, t *Type) {
+// learnStyle records what a text for a type shows about the style of its column.
+func (c *converter) learnStyle(text string, t *Type) {
 	switch t.Kind {
 	case Integer, Float:
 		c.numbers.learn(text)
 	case Time:
 		s := c.style()
 		s.learnOrder(text)
-		c.use(s)
+		c.setStyle(s)
 	}
 }
 
-// lookAhead reads further rows until one shows the order of day and month in column i.
-func (b *tableReader) lookAhead(i int) {
-	s, size := &b.columns[i].style, 0
+// findDateOrder reads further rows until one shows the order of day and month in column i.
+func (tr *tableReader) findDateOrder(i int) {
+	s, size := &tr.columns[i].style, 0
 	for n := 0; s.dates == 0 && size < maxLookahead; n++ {
-		if n == len(b.held) && !b.hold() {
+		if n == len(tr.held) && !tr.readAhead() {
 			return
 		}
-		r := &b.held[n]
+		r := &tr.held[n]
 		size += r.size
 		if i < len(r.cells) {
 			s.learnOrder(r.cells[i].Text)

@@ -28,31 +28,31 @@ type fileSurvey struct {
 
 	isWorkbook bool
 	stated     map[string]*Schema // the types of a Parquet file, by column
-	numbers    notation           // the decimal sign according to the flags and the layout
+	numbers    decimalTracker     // the decimal sign according to the flags and the layout
 }
 
 // columnSurvey describes the cells of one column of one file.
 type columnSurvey struct {
-	name    string
-	classes scalarClass
-	first   string // the first cell with a value
-	word    string // the latest text that is no number, bool or time
-	words   bool   // there are different such texts, so the column is text
-	stored  bool   // the file gives a cell another type than text
-	hasNull bool   // the file stores null in a cell
+	name            string
+	classes         scalarClass
+	first           string // the first cell with a value
+	word            string // the latest text that is no number, bool or time
+	hasSeveralWords bool   // there are different such texts, so the column is text
+	hasTypedCell    bool   // the file gives a cell another type than text
+	hasNull         bool   // the file stores null in a cell
 
-	signs     decimalSigns // the decimal signs that unambiguous numbers have shown
-	ambiguous string       // the first number that has two meanings
-	unusual   bool         // for some ambiguous number, the layout of the file does not imply a decimal point
-	comma     string       // the first number with a comma
-	hasGaps   bool         // a number is another spelling of one that means "no value"
-	noList    bool         // a number with a comma cannot be a list of whole numbers
+	signs             decimalSigns // the decimal signs that unambiguous numbers have shown
+	firstAmbiguous    string       // the first number that has two meanings
+	cannotAssumePoint bool         // for some ambiguous number, the layout of the file does not imply a decimal point
+	firstWithComma    string       // the first number with a comma
+	hasGaps           bool         // a number is another spelling of one that means "no value"
+	cannotBeList      bool         // a number with a comma cannot be a list of whole numbers
 
 	codes codeSurvey
 
-	style      style
-	twoOrders  string // the first date that has two meanings
-	otherOrder string // the first date that does not fit --dates
+	style          style
+	ambiguousDate  string // the first date that has two meanings
+	wrongOrderDate string // the first date that does not fit --dates
 
 	usesFlag bool // --missing, --decimal or --dates has given a cell its meaning
 	remark   remark
@@ -61,6 +61,14 @@ type columnSurvey struct {
 // remark tells why a column stays text. Columns with the same format share one message, with the
 // example of the first.
 type remark struct{ format, example string }
+
+// key returns the same text for the remarks that share one message.
+func (r remark) key() string {
+	if r.format == wordRemark { // it advises --missing for its example, so each example needs its own note
+		return r.format + r.example
+	}
+	return r.format
+}
 
 // file returns the survey of a file.
 func (s *Survey) file(name string) *fileSurvey {
@@ -86,8 +94,8 @@ func (f *fileSurvey) styleOf(column string) style {
 	return f.byName[column].style
 }
 
-// describe records the types that a file which is not text states for the columns of its table.
-func (f *fileSurvey) describe(source Source, columns []column) {
+// addStatedTypes records the types that a Source states for the columns of its table.
+func (f *fileSurvey) addStatedTypes(source Source, columns []column) {
 	typed, ok := source.(TypedSource)
 	if !ok {
 		f.isWorkbook = true
@@ -107,18 +115,20 @@ func (f *fileSurvey) describe(source Source, columns []column) {
 
 // add records a cell. conv is the converter of the file.
 func (f *fileSurvey) add(column string, cell Cell, conv *converter) {
-	c := f.byName[column]
-	if c == nil {
-		c = &columnSurvey{name: column}
-		f.byName[column], f.columns, f.numbers = c, append(f.columns, c), conv.numbers
+	col := f.byName[column]
+	if col == nil {
+		col = &columnSurvey{name: column}
+		f.byName[column] = col
+		f.columns = append(f.columns, col)
+		f.numbers = conv.numbers
 	}
-	c.hasNull = c.hasNull || cell.Kind == NullCell
+	col.hasNull = col.hasNull || cell.Kind == NullCell
 	text := strings.TrimSpace(cell.Text)
-	if conv.isMissing(text) || conv.lacks(cell, anyType) {
-		c.usesFlag = c.usesFlag || text != ""
+	if conv.isMissing(text) || conv.isMissingCell(cell, anyType) {
+		col.usesFlag = col.usesFlag || text != ""
 		return
 	}
-	if c.words {
+	if col.hasSeveralWords { // no further cell can change the type
 		return
 	}
 	class := textClass
@@ -130,27 +140,27 @@ func (f *fileSurvey) add(column string, cell Cell, conv *converter) {
 	case cell.Kind == BoolCell:
 		class = boolClass
 	case cell.Kind == TextCell, cell.Kind == TimeCell:
-		class = c.classOf(text, conv)
+		class = col.classOf(text, conv)
 	}
-	c.first = cmp.Or(c.first, text)
-	c.stored = c.stored || cell.Kind != TextCell
-	c.classes |= class
+	col.first = cmp.Or(col.first, text)
+	col.hasTypedCell = col.hasTypedCell || cell.Kind != TextCell
+	col.classes |= class
 	if class == textClass {
-		c.words = c.word != "" && c.word != text
-		c.word = text
+		col.hasSeveralWords = col.word != "" && col.word != text
+		col.word = text
 	}
 }
 
 // addRecord surveys the members of a record of a JSON file, which can be read together with tables.
 func (f *fileSurvey) addRecord(record []byte, order DateOrder) {
-	conv := &converter{numbers: notation{usual: allFloats}, order: order}
+	conv := &converter{numbers: decimalTracker{assumesPointIn: allFloats}, flagOrder: order}
 	if record[0] != '{' {
 		f.add(valueColumn, CellOf(record), conv)
 		return
 	}
 	for key, value := range members(record) {
 		if len(f.columns) < MaxColumns { // further keys are no columns
-			f.add(keyText(key), CellOf(value), conv)
+			f.add(unquote(key), CellOf(value), conv)
 		}
 	}
 }
@@ -164,11 +174,11 @@ func (f *fileSurvey) storedNumberClass(column, text string) scalarClass {
 		return hugeClass
 	}
 	class := numberClass(text, strings.ContainsAny(text, ".eE"))
-	switch {
-	// A workbook stores floats, so the two cases below let a float64 take its long whole numbers.
-	case !f.isWorkbook || class == wholeClass || !isFloat(text):
+	if !f.isWorkbook || class == wholeClass || !isFloat(text) {
 		return class
-	case class == longClass:
+	}
+	// A workbook stores floats, so a float64 keeps even its long whole numbers.
+	if class == longClass {
 		return wholeClass
 	}
 	return fractionClass
@@ -189,7 +199,7 @@ func (c *columnSurvey) classOf(text string, conv *converter) scalarClass {
 		}
 		c.addNumber(text, &n, &conv.numbers)
 		c.hasGaps = c.hasGaps || conv.isMissingNumber(&n)
-		return numberClass(n.sign()+thousands.Replace(n.whole), n.decimal != 0 || n.hasPower)
+		return numberClass(n.sign()+groupSignRemover.Replace(n.whole), n.decimal != 0 || n.hasExponent)
 	}
 	if notFinite(text) != "" {
 		return fractionClass
@@ -197,9 +207,9 @@ func (c *columnSurvey) classOf(text string, conv *converter) scalarClass {
 	if strings.EqualFold(text, "true") || strings.EqualFold(text, "false") {
 		return boolClass
 	}
-	ordered, err := conv.order.yearFirst(text)
+	ordered, err := conv.flagOrder.yearFirst(text)
 	if err != nil {
-		c.otherOrder = cmp.Or(c.otherOrder, text)
+		c.wrongOrderDate = cmp.Or(c.wrongOrderDate, text)
 		return timeClass
 	}
 	if _, err := timeText(ordered, monthFirst); err != nil {
@@ -207,31 +217,33 @@ func (c *columnSurvey) classOf(text string, conv *converter) scalarClass {
 	}
 	c.usesFlag = c.usesFlag || ordered != text
 	c.style.learnOrder(text)
-	if c.twoOrders == "" && conv.needsOrder(text) {
-		c.twoOrders = text
+	if c.ambiguousDate == "" && conv.needsOrder(text) {
+		c.ambiguousDate = text
 	}
 	return timeClass
 }
 
-func (c *columnSurvey) addNumber(text string, n *number, numbers *notation) {
+// addNumber records what a number shows about the column's decimal sign, and whether it can be a
+// code or a list.
+func (c *columnSurvey) addNumber(text string, n *number, numbers *decimalTracker) {
 	c.codes.add(text, n)
 	c.signs |= signsOf(n.provedSign())
 	c.usesFlag = c.usesFlag || (numbers.flag != 0 && n.decimal != 0)
 	if n.ambiguous {
-		c.unusual = c.unusual || !numbers.assumesPoint(n, &Type{Kind: Float})
-		if c.ambiguous == "" {
-			c.ambiguous = text
+		c.cannotAssumePoint = c.cannotAssumePoint || !numbers.assumesPoint(n, &Type{Kind: Float})
+		if c.firstAmbiguous == "" {
+			c.firstAmbiguous = text
 		}
 	}
 	if !strings.Contains(text, ",") {
 		return
 	}
-	if c.comma == "" {
-		c.comma = text
+	if c.firstWithComma == "" {
+		c.firstWithComma = text
 	}
 	for part := range strings.SplitSeq(text, ",") {
 		hasZeroFirst := len(part) > 1 && part[0] == '0'
-		c.noList = c.noList || !digits(part) || hasZeroFirst
+		c.cannotBeList = c.cannotBeList || !isAllDigits(part) || hasZeroFirst
 	}
 }
 
@@ -243,7 +255,7 @@ func isCode(text string, n *number) bool {
 	hasZeroFirst := len(n.whole) > 1 && n.whole[0] == '0'
 	isTelephone := text[0] == '+' && n.decimal == 0 && len(n.whole) >= shortestTelephone
 	isAddress := n.decimal == 0 && strings.Count(text, ".") == dotsOfAddress
-	isTooLarge := n.hasPower && digits(n.whole) && err != nil
+	isTooLarge := n.hasExponent && isAllDigits(n.whole) && err != nil
 	return hasZeroFirst || isTelephone || isAddress || isTooLarge
 }
 
@@ -264,15 +276,11 @@ const (
 // decide settles the class and the style of each column, and returns the remarks for the user.
 func (s *Survey) decide() (notes []string) {
 	var remarks []remark
-	names := map[string][]string{} // by the format of their remark
+	names := map[string][]string{} // the quoted names of the columns, by the key of their remark
 	for _, f := range s.files {
 		f.decide()
 		for _, c := range f.columns {
-			key := c.remark.format
-			// This remark advises --missing for its example, so each example needs its own note.
-			if key == wordRemark {
-				key += c.remark.example
-			}
+			key := c.remark.key()
 			if key == "" || slices.Contains(names[key], strconv.Quote(c.name)) {
 				continue
 			}
@@ -284,11 +292,7 @@ func (s *Survey) decide() (notes []string) {
 	}
 	s.decided = true
 	for _, r := range remarks {
-		columns := names[r.format]
-		if r.format == wordRemark {
-			columns = names[r.format+r.example]
-		}
-		notes = append(notes, inColumns(columns)+fmt.Sprintf(r.format, quote(r.example)))
+		notes = append(notes, inColumns(names[r.key()])+fmt.Sprintf(r.format, quote(r.example)))
 	}
 	return notes
 }
@@ -309,28 +313,31 @@ func (s *Survey) storesNull(column string) bool {
 	})
 }
 
+// decide settles the columns of one file in three passes. Each pass can turn columns into text,
+// which then no longer count as evidence for the decimal sign.
 func (f *fileSurvey) decide() {
 	f.decided = true
 	for _, c := range f.columns {
 		f.decideText(c)
 	}
 	// Numbers such as 2,3 can be lists, and stay text if the file speaks against a decimal comma.
-	provesComma := slices.ContainsFunc(f.columns, func(c *columnSurvey) bool { return c.isNumeric() && c.signs == commaSign && c.noList })
-	isPointUsual := f.numbers.usual == allFloats && !provesComma
+	provesComma := slices.ContainsFunc(f.columns, func(c *columnSurvey) bool { return c.isNumeric() && c.signs == commaSign && c.cannotBeList })
+	isPointUsual := f.numbers.assumesPointIn == allFloats && !provesComma
 	usesPoint := isPointUsual || f.shownSigns()&pointSign != 0
 	for _, c := range f.columns {
-		mayBeList := c.isNumeric() && c.signs == commaSign && c.comma != "" && !c.noList
+		mayBeList := c.isNumeric() && c.signs == commaSign && c.firstWithComma != "" && !c.cannotBeList
 		if mayBeList && usesPoint && f.numbers.flag == 0 {
-			c.staysText(listRemark, c.comma)
+			c.keepAsText(listRemark, c.firstWithComma)
 		}
 	}
+	// The remaining columns of numbers get their decimal sign, unless they look like codes.
 	shown := f.shownSigns()
 	for _, c := range f.columns {
 		if c.isNumeric() {
 			f.decideSign(c, shown)
 		}
 		if code := c.codes.example(c.style.decimal); code != "" && c.isNumeric() {
-			c.staysText(codeRemark, code)
+			c.keepAsText(codeRemark, code)
 		}
 	}
 }
@@ -338,7 +345,7 @@ func (f *fileSurvey) decide() {
 // storesAsText reports whether a file with types has only text in a column.
 func (f *fileSurvey) storesAsText(c *columnSurvey) bool {
 	stated := f.stated[c.name]
-	return !c.stored && (f.isWorkbook || stated.is(String))
+	return !c.hasTypedCell && (f.isWorkbook || stated.is(String))
 }
 
 // shownSigns returns the decimal signs of the columns of numbers. A column that stays text says
@@ -352,10 +359,12 @@ func (f *fileSurvey) shownSigns() (shown decimalSigns) {
 	return shown
 }
 
-func (c *columnSurvey) isNumeric() bool { return c.classes != 0 && c.classes&^numberClasses == 0 }
+func (c *columnSurvey) isNumeric() bool { return c.classes != 0 && c.classes.isSubsetOf(numberClasses) }
 
-func (c *columnSurvey) staysText(format, example string) {
-	c.classes, c.remark = textClass, remark{format, example}
+// keepAsText makes the column text, and records the remark that tells the user why.
+func (c *columnSurvey) keepAsText(format, example string) {
+	c.classes = textClass
+	c.remark = remark{format: format, example: example}
 }
 
 // decideText lets a column stay text for the reasons that do not depend on other columns.
@@ -364,34 +373,36 @@ func (f *fileSurvey) decideText(c *columnSurvey) {
 	flag := signsOf(f.numbers.flag)
 	switch {
 	// The column is empty or plainly text, which needs no remark.
-	case c.classes == textClass, c.classes == 0, c.words:
+	case c.classes == textClass, c.classes == 0, c.hasSeveralWords:
+		return
 	case f.storesAsText(c) && c.isNumeric() && flag == 0:
-		c.staysText(storedTextRemark, c.first)
-	case c.word != "" && others&^numberClasses == 0 && !strings.ContainsFunc(c.word, unicode.IsDigit):
-		c.staysText(wordRemark, c.word)
-	case c.classes == timeClass && c.otherOrder != "":
-		c.staysText(otherOrderRemark, c.otherOrder)
-	case c.classes == timeClass && c.twoOrders != "" && c.style.dates != dayFirst && c.style.dates != monthFirst:
-		c.staysText(twoDatesRemark, c.twoOrders)
-	case c.isNumeric() && c.signs|flag == pointSign|commaSign:
-		c.staysText(signsRemark, cmp.Or(c.comma, c.first))
-	case c.isNumeric() && c.stored && !c.classes.fitsNumber():
-		c.staysText(digitsRemark, c.first)
+		c.keepAsText(storedTextRemark, c.first)
+	case c.word != "" && others.isSubsetOf(numberClasses) && !strings.ContainsFunc(c.word, unicode.IsDigit):
+		c.keepAsText(wordRemark, c.word)
+	case c.classes == timeClass && c.wrongOrderDate != "":
+		c.keepAsText(otherOrderRemark, c.wrongOrderDate)
+	case c.classes == timeClass && c.ambiguousDate != "" && c.style.dates != dayFirst && c.style.dates != monthFirst:
+		c.keepAsText(twoDatesRemark, c.ambiguousDate)
+	case c.isNumeric() && c.signs|flag == pointSign|commaSign: // both signs occur
+		c.keepAsText(signsRemark, cmp.Or(c.firstWithComma, c.first))
+	case c.isNumeric() && c.hasTypedCell && !c.classes.fitsNumber():
+		c.keepAsText(digitsRemark, c.first)
 	}
 }
 
-// decideSign gives a column of numbers its decimal sign, by the rules of notation.json.
+// decideSign gives a column of numbers its decimal sign, by the rules of decimalTracker.toJSON.
 func (f *fileSurvey) decideSign(c *columnSurvey, shown decimalSigns) {
 	c.style.decimal = cmp.Or(f.numbers.flag, c.signs.only())
-	switch lent := f.numbers.lent(shown); {
-	// The sign is known, or no number needs it.
-	case c.style.decimal != 0, c.ambiguous == "":
-	case lent != 0:
-		c.style.decimal = lent
-	case !c.unusual && shown != commaSign:
+	if c.style.decimal != 0 || c.firstAmbiguous == "" { // the sign is known, or no number needs it
+		return
+	}
+	switch borrowed := f.numbers.borrowedSign(shown); {
+	case borrowed != 0:
+		c.style.decimal = borrowed
+	case !c.cannotAssumePoint && shown != commaSign:
 		c.style.decimal = '.'
 	default:
-		c.staysText(twoNumbersRemark, c.ambiguous)
+		c.keepAsText(twoNumbersRemark, c.firstAmbiguous)
 	}
 }
 

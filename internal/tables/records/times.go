@@ -17,6 +17,19 @@ var timePattern = sync.OnceValue(func() *regexp.Regexp {
 		` ?(?:Z|UTC|GMT|(?:UTC|GMT)?([+-])(\d\d)(?::?(\d\d))?(?: [A-Z]{3,5}| [+-]\d+)?)?)?$`)
 })
 
+// The groups of timePattern.
+const (
+	dateGroup = iota + 1
+	hourGroup
+	minuteGroup
+	secondGroup
+	fractionGroup
+	halfGroup // A or P, for AM and PM
+	offsetSignGroup
+	offsetHourGroup
+	offsetMinuteGroup
+)
+
 // dateLayouts are the spellings of a date that have only one meaning.
 var dateLayouts = []string{
 	"2006-1-2", "2006/1/2", "2006.1.2", "20060102", "2.1.2006",
@@ -35,22 +48,22 @@ func timeText(s string, order DateOrder) (string, error) {
 	if m == nil {
 		return "", notTime(s)
 	}
-	date, other := parseDate(m[1])
+	date, other := parseDate(m[dateGroup])
 	number := func(i int) int {
 		n, _ := strconv.Atoi(m[i]) // a part that is absent is 0
 		return n
 	}
-	// The groups of m are: 1 date, 2 hours, 3 minutes, 4 seconds, 5 fraction, 6 A or P, and then 7
-	// sign, 8 hours and 9 minutes of the offset.
-	hour, half := number(2), strings.ToUpper(m[6])
-	if date == nil || hour > 23 || half != "" && hour > 12 || number(3) > 59 || number(4) > 59 || number(8) > 23 || number(9) > 59 {
+	hour, minute, second := number(hourGroup), number(minuteGroup), number(secondGroup)
+	offsetHour, offsetMinute := number(offsetHourGroup), number(offsetMinuteGroup)
+	half := strings.ToUpper(m[halfGroup])
+	isValidClock := hour <= 23 && (half == "" || hour <= 12) && minute <= 59 && second <= 59
+	if date == nil || !isValidClock || offsetHour > 23 || offsetMinute > 59 {
 		return "", notTime(s)
 	}
 	switch {
-	case other == nil, order == monthFirst: // date is right
-	case order == dayFirst:
+	case other != nil && order == dayFirst:
 		date = other
-	default:
+	case other != nil && order != monthFirst:
 		return "", fmt.Errorf("%s can be %s or %s, and no other dates decide: --dates day-first or --dates month-first sets the order",
 			quote(s), date.Format(time.DateOnly), other.Format(time.DateOnly))
 	}
@@ -60,14 +73,14 @@ func timeText(s string, order DateOrder) (string, error) {
 	case "P":
 		hour = hour%12 + 12
 	}
-	text := fmt.Sprintf("%sT%02d:%02d:%02d", date.Format(time.DateOnly), hour, number(3), number(4))
-	if fraction := strings.TrimRight(m[5], "0"); fraction != "" {
+	text := fmt.Sprintf("%sT%02d:%02d:%02d", date.Format(time.DateOnly), hour, minute, second)
+	if fraction := strings.TrimRight(m[fractionGroup], "0"); fraction != "" {
 		text += "." + fraction
 	}
-	if number(8)+number(9) == 0 {
+	if offsetHour == 0 && offsetMinute == 0 {
 		return text + "Z", nil
 	}
-	return fmt.Sprintf("%s%s%02d:%02d", text, m[7], number(8), number(9)), nil
+	return fmt.Sprintf("%s%s%02d:%02d", text, m[offsetSignGroup], offsetHour, offsetMinute), nil
 }
 
 // splitTime returns the parts of timePattern, or nil.
@@ -87,8 +100,8 @@ func notTime(s string) error {
 	return fmt.Errorf("%s is not a time such as 2024-01-31 or 2024-01-31T18:00:00Z, which time.Time needs: use a string, and read it with time.Parse", quote(s))
 }
 
-// parseDate returns the date that a text means, or nil. other is its second meaning, if the day and
-// the month can change places.
+// parseDate returns the date that a text means, or nil. If the day and the month can change places,
+// date has the month first, and other the day.
 func parseDate(s string) (date, other *time.Time) {
 	for _, layout := range dateLayouts {
 		if t := dateIn(layout, s); t != nil {

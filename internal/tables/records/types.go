@@ -23,9 +23,9 @@ const (
 	Other // any JSON value
 )
 
-// scalar reports whether a value of this kind fits in one cell of a table: String, Integer, Float,
-// Bool, Time and Bytes.
-func (k Kind) scalar() bool { return k >= String && k <= Bytes }
+// isScalar reports whether a value of this kind fits in one cell of a table: String, Integer,
+// Float, Bool, Time and Bytes.
+func (k Kind) isScalar() bool { return k >= String && k <= Bytes }
 
 // Type is the type of a record or cell that a Go function expects.
 type Type struct {
@@ -35,18 +35,18 @@ type Type struct {
 	Unsigned bool
 	Pointer  bool // nil stands for a missing value
 	Quoted   bool // the JSON is inside a string, because the field has the tag option "string"
-	Optional bool // JSON omits the zero value, because the field has the option omitempty or omitzero
+	Optional bool // the value may be missing: the field has the option omitempty or omitzero, or --zero names it
 	Elem     *Type
 	Fields   []Field  // fields of a Struct, or the parameters of a function that has several
 	Private  []string // names of the unexported fields of a Struct, which JSON cannot set
 	Tuple    bool     // Fields are parameters, and the JSON is an array
 	Hidden   []string // names of the fields of a Struct that JSON cannot set, because others have the same name
 
-	method  jsonMethod
-	writes  bool // it has a method MarshalJSON or MarshalText
-	array   bool // the List or the Bytes are an array, which JSON always writes as a list
-	length  int  // of an array
-	renames bool // the type or a part of it has a Field with a Tag
+	method       jsonMethod
+	hasMarshaler bool // it has a method MarshalJSON or MarshalText
+	isArray      bool // the List or the Bytes are an array, which JSON always writes as a list
+	length       int  // of an array
+	hasTags      bool // the type or a part of it has a Field with a Tag
 
 	// deeper is nil, unless the type is a stub of the kind Other because it is nested too deep. It
 	// then returns the full description.
@@ -61,24 +61,28 @@ var anyType = &Type{Kind: Any}
 type jsonMethod uint8
 
 const (
-	noMethod   jsonMethod = iota
-	ownMethod             // it has a method UnmarshalJSON
-	rawMethod             // it is json.RawMessage
-	textMethod            // it has only a method UnmarshalText
+	noMethod            jsonMethod = iota
+	unmarshalJSONMethod            // it has a method UnmarshalJSON or UnmarshalJSONFrom
+	rawMessageMethod               // it is json.RawMessage
+	unmarshalTextMethod            // it has only a method UnmarshalText
 )
 
-// takesJSON reports whether a type of the kind String may accept other JSON than strings.
-func (t *Type) takesJSON() bool { return t.method == ownMethod || t.method == rawMethod }
+// readsOwnJSON reports whether the type has UnmarshalJSON or is json.RawMessage. Such a type has
+// the kind String, but may accept any JSON.
+func (t *Type) readsOwnJSON() bool {
+	return t.method == unmarshalJSONMethod || t.method == rawMessageMethod
+}
 
 // isText reports whether the type accepts any text.
 func (t *Type) isText() bool { return t.Kind == Any || t.Kind == String || t.Kind == Bytes }
 
 // mayBeNull reports whether the type takes null for a missing value.
 func (t *Type) mayBeNull() bool {
-	return t.Pointer || t.Optional || !t.array && (t.Kind == Any || t.Kind == Bytes || t.Kind == List || t.Kind == Map || t.Kind == Other)
+	kindTakesNull := t.Kind == Any || t.Kind == Bytes || t.Kind == List || t.Kind == Map || t.Kind == Other
+	return t.Pointer || t.Optional || (kindTakesNull && !t.isArray)
 }
 
-// isOmittedFromMaps reports whether a map of this type has no entry for a missing value.
+// isOmittedFromMaps reports whether a map of such elements has no entry for a missing value.
 func (t *Type) isOmittedFromMaps() bool { return t.Kind != String && !t.mayBeNull() }
 
 // complete returns the type with a description of its parts. A type that is nested more than
@@ -88,7 +92,9 @@ func (t *Type) complete() *Type {
 		return t
 	}
 	out := *t.deeper()
-	out.Name, out.Pointer, out.Quoted, out.Optional = t.Name, t.Pointer || out.Pointer, t.Quoted, t.Optional
+	// The stub knows what the pointers and the field around the type have added.
+	out.Name, out.Quoted, out.Optional = t.Name, t.Quoted, t.Optional
+	out.Pointer = out.Pointer || t.Pointer
 	return &out
 }
 
@@ -103,19 +109,21 @@ func (t *Type) listDepth() int {
 	return 1 + t.Elem.listDepth()
 }
 
-// Parameters returns the type of a function's input.
+// Parameters returns the type of a function's input: Any without a name if it has no parameter, the
+// type of its only parameter, or a Tuple of several.
 func Parameters(sig *types.Signature) *Type {
 	params := sig.Params()
-	if params.Len() == 1 {
+	switch params.Len() {
+	case 0:
+		return &Type{Kind: Any}
+	case 1:
 		return TypeOf(params.At(0).Type())
 	}
-	t := &Type{Kind: Struct, Tuple: params.Len() > 1, Name: "a function of several parameters"}
+	t := &Type{Kind: Struct, Tuple: true, Name: "a function of several parameters"}
 	for v := range params.Variables() {
 		f := Field{Name: v.Name(), Type: TypeOf(v.Type())}
-		t.Fields, t.renames = append(t.Fields, f), t.renames || f.Type.renames
-	}
-	if params.Len() == 0 {
-		return &Type{Kind: Any}
+		t.Fields = append(t.Fields, f)
+		t.hasTags = t.hasTags || f.Type.hasTags
 	}
 	return t
 }
@@ -127,6 +135,7 @@ const maxTypeDepth = 4
 // TypeOf returns the description of a Go type.
 func TypeOf(t types.Type) *Type { return describe(t, 0) }
 
+// describe is TypeOf for a type that lies depth levels inside another.
 func describe(t types.Type, depth int) *Type {
 	name := types.TypeString(t, func(p *types.Package) string {
 		if p.Name() == "main" { // the user's package
@@ -145,7 +154,7 @@ func describe(t types.Type, depth int) *Type {
 		elem.Name, elem.Pointer = name, true
 		return &elem
 	}
-	out.writes = (hasJSONWriter(t) && !types.IsInterface(t)) || hasMethod(t, "MarshalText")
+	out.hasMarshaler = (hasJSONWriter(t) && !types.IsInterface(t)) || hasMethod(t, "MarshalText")
 	switch path := types.TypeString(types.Unalias(t), nil); {
 	case path == "time.Time":
 		out.Kind = Time
@@ -157,18 +166,18 @@ func describe(t types.Type, depth int) *Type {
 		out.Kind = Float
 		return out
 	case path == "encoding/json.RawMessage", path == "encoding/json/jsontext.Value":
-		out.Kind, out.method = String, rawMethod
+		out.Kind, out.method = String, rawMessageMethod
 		return out
 	case hasMethod(t, "UnmarshalJSON"), hasMethod(t, "UnmarshalJSONFrom"):
-		out.Kind, out.method = String, ownMethod
+		out.Kind, out.method = String, unmarshalJSONMethod
 		return out
 	case hasMethod(t, "UnmarshalText"):
-		out.Kind, out.method = String, textMethod
+		out.Kind, out.method = String, unmarshalTextMethod
 		return out
 	}
 	switch u := t.Underlying().(type) {
 	case *types.Basic:
-		out.basic(u)
+		out.setBasic(u)
 	case *types.Interface:
 		if u.NumMethods() == 0 {
 			out.Kind = Any
@@ -176,21 +185,21 @@ func describe(t types.Type, depth int) *Type {
 	case *types.Map:
 		if key, ok := u.Key().Underlying().(*types.Basic); ok && key.Info()&(types.IsString|types.IsInteger) != 0 {
 			out.Kind, out.Elem = Map, describe(u.Elem(), depth+1)
-			out.renames = out.Elem.renames
+			out.hasTags = out.Elem.hasTags
 		}
 	case *types.Slice:
-		out.list(u.Elem(), depth)
+		out.setList(u.Elem(), depth)
 	case *types.Array:
-		out.array, out.length = true, int(u.Len())
-		out.list(u.Elem(), depth)
+		out.isArray, out.length = true, int(u.Len())
+		out.setList(u.Elem(), depth)
 	case *types.Struct:
 		out.Kind = Struct
-		out.fields(u, depth)
+		out.addFields(u, depth)
 	}
 	return out
 }
 
-func (t *Type) basic(b *types.Basic) {
+func (t *Type) setBasic(b *types.Basic) {
 	switch info := b.Info(); {
 	case info&(types.IsString|types.IsComplex) != 0:
 		t.Kind = String
@@ -198,32 +207,29 @@ func (t *Type) basic(b *types.Basic) {
 		t.Kind = Bool
 	case info&types.IsInteger != 0:
 		t.Kind, t.Unsigned = Integer, info&types.IsUnsigned != 0
-		t.Bits = int(types.SizesFor("gc", "amd64").Sizeof(b)) * 8
+		t.Bits = bitsOf(b)
 	case info&types.IsFloat != 0:
 		t.Kind = Float
 	}
 }
 
-func (t *Type) list(elem types.Type, depth int) {
+func (t *Type) setList(elem types.Type, depth int) {
 	t.Kind, t.Elem = List, describe(elem, depth+1)
-	t.renames = t.Elem.renames
+	t.hasTags = t.Elem.hasTags
 	if t.Elem.Kind == Integer && t.Elem.Unsigned && t.Elem.Bits == 8 {
 		t.Kind = Bytes
 	}
 }
 
+// hasMethod reports whether a type that is no interface, or a pointer to it, has a method.
 func hasMethod(t types.Type, name string) bool {
-	if _, ok := t.Underlying().(*types.Interface); ok {
-		return false
-	}
-	obj, _, _ := types.LookupFieldOrMethod(t, true, nil, name)
-	_, ok := obj.(*types.Func)
-	return ok
+	_, isInterface := t.Underlying().(*types.Interface)
+	return !isInterface && methodOf(t, name) != nil
 }
 
-// resizes reports whether a list of n elements loses some, or gains zeros, because the type is an
-// array of another length.
-func (t *Type) resizes(n int) bool { return t.array && n != t.length }
+// lengthDiffers reports whether a list of n elements loses some, or gains zeros, because the type
+// is an array of another length.
+func (t *Type) lengthDiffers(n int) bool { return t.isArray && n != t.length }
 
-// resizeRemark ends the note about a list for which resizes is true.
+// resizeRemark ends the note about a list for which lengthDiffers is true.
 const resizeRemark = "drops further elements and has zeros for missing ones; a slice takes any number"

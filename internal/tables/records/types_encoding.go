@@ -15,6 +15,8 @@ import (
 // MaxEncodedType is the greatest size of an encoded Type, in bytes.
 const MaxEncodedType = 512 << 10
 
+// encodedType has the fields of a Type. A stub of a deeply nested type refers to another element of
+// the list, through Deeper.
 type encodedType struct {
 	Kind     Kind           `json:"kind,omitempty"`
 	Name     string         `json:"name,omitempty"`
@@ -49,6 +51,7 @@ type encodedField struct {
 func (t *Type) Encode() []byte {
 	e := typeEncoder{list: []func() *Type{func() *Type { return t }}, index: map[types.Type]int{}}
 	out := []byte{'['}
+	// The list grows during the loop, because encode adds the types behind stubs.
 	for i := 0; i < len(e.list); i++ {
 		b, _ := json.Marshal(e.encode(e.list[i]())) // a tree of plain values always has JSON
 		out = append(append(out, b...), ',')
@@ -63,14 +66,14 @@ func (t *Type) Encode() []byte {
 // typeEncoder gives each deeply nested type one place in the list, so that a recursive type has an
 // end.
 type typeEncoder struct {
-	list  []func() *Type
-	index map[types.Type]int
+	list  []func() *Type     // returns each element of the encoding
+	index map[types.Type]int // positions in list
 }
 
 func (e *typeEncoder) encode(t *Type) encodedType {
 	out := encodedType{
 		Kind: t.Kind, Name: t.Name, Bits: t.Bits, Unsigned: t.Unsigned, Pointer: t.Pointer, Quoted: t.Quoted, Optional: t.Optional,
-		Private: t.Private, Tuple: t.Tuple, Hidden: t.Hidden, Method: t.method, Writes: t.writes, Array: t.array, Length: t.length, Renames: t.renames,
+		Private: t.Private, Tuple: t.Tuple, Hidden: t.Hidden, Method: t.method, Writes: t.hasMarshaler, Array: t.isArray, Length: t.length, Renames: t.hasTags,
 	}
 	if t.Elem != nil {
 		out.Elem = new(e.encode(t.Elem))
@@ -108,6 +111,7 @@ func DecodeType(data []byte) (*Type, error) {
 	return d.list[0], nil
 }
 
+// typeDecoder turns the elements of an encoding back into types.
 type typeDecoder struct {
 	list    []*Type
 	invalid bool
@@ -116,7 +120,7 @@ type typeDecoder struct {
 func (d *typeDecoder) decode(e *encodedType) *Type {
 	t := &Type{
 		Kind: e.Kind, Name: e.Name, Bits: e.Bits, Unsigned: e.Unsigned, Pointer: e.Pointer, Quoted: e.Quoted, Optional: e.Optional,
-		Private: e.Private, Tuple: e.Tuple, Hidden: e.Hidden, method: e.Method, writes: e.Writes, array: e.Array, length: e.Length, renames: e.Renames,
+		Private: e.Private, Tuple: e.Tuple, Hidden: e.Hidden, method: e.Method, hasMarshaler: e.Writes, isArray: e.Array, length: e.Length, hasTags: e.Renames,
 	}
 	isKnown := e.Kind >= Any && e.Kind <= Other && e.Deeper >= 0 && e.Deeper < len(d.list)
 	lacksElem := (e.Kind == List || e.Kind == Map) && e.Elem == nil

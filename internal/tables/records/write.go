@@ -31,12 +31,12 @@ type Table struct {
 	filled   []int             // for each column, the number of its values that are not null
 	spreads  map[int]Spreading // for the columns that hold a whole result or input that is a list or map
 	rows     int
-	nulls    int    // number of rows whose record is null
-	recent   []part // the keys of the last record, as a cache: the next one usually has the same
+	nulls    int            // number of rows whose record is null
+	recent   []cachedColumn // the keys of the last record, as a cache: the next one usually has the same
 }
 
-// part is an element or a key of a record, and the position of its column.
-type part struct {
+// cachedColumn is an element or a key of a record, and the position of its column.
+type cachedColumn struct {
 	key    string // as JSON; empty for an element
 	column int
 }
@@ -109,7 +109,9 @@ func (t *Table) addColumn(name string, s *Schema) error {
 		return fmt.Errorf("%w: the table has more than %d columns; a .jsonl file has no such limit", ErrLimit, MaxColumns)
 	}
 	t.index[name] = len(t.columns)
-	t.columns, t.schemas, t.filled = append(t.columns, name), append(t.schemas, s), append(t.filled, 0)
+	t.columns = append(t.columns, name)
+	t.schemas = append(t.schemas, s)
+	t.filled = append(t.filled, 0)
 	return nil
 }
 
@@ -139,7 +141,7 @@ func (t *Table) eachCell(record []byte, shape Shape, f func(column int, value js
 		return nil
 	}
 	if shape == ValueShape {
-		column, err := t.position(valueColumn)
+		column, err := t.findOrAddColumn(valueColumn)
 		if err == nil {
 			f(column, record)
 		}
@@ -148,11 +150,11 @@ func (t *Table) eachCell(record []byte, shape Shape, f func(column int, value js
 	i := 0
 	for key, value := range members(record) {
 		if i == len(t.recent) || t.recent[i].key != string(key) {
-			column, err := t.position(partName(key, i))
+			column, err := t.findOrAddColumn(memberColumn(key, i))
 			if err != nil {
 				return err
 			}
-			t.recent = append(t.recent[:i], part{string(key), column})
+			t.recent = append(t.recent[:i], cachedColumn{key: string(key), column: column})
 		}
 		f(t.recent[i].column, value)
 		i++
@@ -160,8 +162,8 @@ func (t *Table) eachCell(record []byte, shape Shape, f func(column int, value js
 	return nil
 }
 
-// position returns the position of a column, which it adds if necessary.
-func (t *Table) position(name string) (int, error) {
+// findOrAddColumn returns the position of a column, which it adds if necessary.
+func (t *Table) findOrAddColumn(name string) (int, error) {
 	if len(t.columns) > 0 && t.columns[0] == name { // usual for single values
 		return 0, nil
 	}
@@ -221,15 +223,14 @@ func (t *Table) Each(f func(TableRow) error) error {
 		if err != nil {
 			return err
 		}
-		if err := f(TableRow{record, shape, values}); err != nil {
+		if err := f(TableRow{Record: record, Shape: shape, Values: values}); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func isNull(value []byte) bool { return len(value) == 0 || value[0] == 'n' }
-
+// shapeOf returns the shape that follows from a valid JSON value alone.
 func shapeOf(record []byte) Shape {
 	switch {
 	case isNull(record):
@@ -242,8 +243,8 @@ func shapeOf(record []byte) Shape {
 	return ValueShape
 }
 
-// spread calls f with the columns of a valid JSON value.
-func spread(record []byte, shape Shape, f func(column string, value json.RawMessage) error) error {
+// eachColumn calls f with the columns of a valid JSON value.
+func eachColumn(record []byte, shape Shape, f func(column string, value json.RawMessage) error) error {
 	if shape == NullShape {
 		return nil
 	}
@@ -252,7 +253,7 @@ func spread(record []byte, shape Shape, f func(column string, value json.RawMess
 	}
 	i := 0
 	for key, value := range members(record) {
-		if err := f(partName(key, i), value); err != nil {
+		if err := f(memberColumn(key, i), value); err != nil {
 			return err
 		}
 		i++
@@ -260,9 +261,9 @@ func spread(record []byte, shape Shape, f func(column string, value json.RawMess
 	return nil
 }
 
-// partName returns the name of the column for the part at index i of a record. An element of a list
-// has no key.
-func partName(key []byte, i int) string {
+// memberColumn returns the name of the column for the part at index i of a record. An element of a
+// list has no key.
+func memberColumn(key []byte, i int) string {
 	if key == nil {
 		return ListColumn(i)
 	}
@@ -271,7 +272,7 @@ func partName(key []byte, i int) string {
 
 // nameOfKey returns the text of a JSON string as valid UTF-8.
 func nameOfKey(key []byte) string {
-	if name := keyText(key); utf8.ValidString(name) {
+	if name := unquote(key); utf8.ValidString(name) {
 		return name
 	}
 	return CellOf(key).Text
@@ -316,13 +317,13 @@ func CellOf(value json.RawMessage) Cell {
 
 // WriteText writes the table in the format CSV or TSV. Unless raw is set, it escapes
 // each text that a spreadsheet would evaluate, and returns the number of these.
-func (t *Table) WriteText(to io.Writer, f Format, raw bool) (escaped int, err error) {
+func (t *Table) WriteText(to io.Writer, format Format, raw bool) (escaped int, err error) {
 	if t.IsBlank() {
 		return 0, nil
 	}
 	names := t.Columns()
 	w := &textWriter{out: bufio.NewWriterSize(to, BufferBytes), separator: ",", raw: raw}
-	if f == TSV {
+	if format == TSV {
 		w.separator = "\t"
 	}
 	w.special = w.separator + "\"\r\n"
@@ -342,25 +343,15 @@ func (t *Table) WriteText(to io.Writer, f Format, raw bool) (escaped int, err er
 	if err != nil {
 		return 0, err
 	}
-	isFirst := true
+	isFirst := true // no row with values has been written
 	err = t.Each(func(r TableRow) error {
-		for i, value := range r.Values {
-			c, s := CellOf(value), t.Schema(i)
-			c, _ = s.WithUnit(c)
-			if s.is(Float) && (c.Text == "+Inf" || c.Text == "-Inf") { // an apostrophe would make the column text
-				c.Kind = NumberCell
-			}
-			// Quotation marks tell an empty text from no value, where a column or a list can have
-			// both.
-			if c.Kind == TextCell && c.Text == "" {
-				c.quoted = r.Shape == ListShape || t.filled[i] < t.rows-t.nulls || (s != nil && s.isPointer)
-			}
-			cells[i] = c
+		for i := range r.Values {
+			cells[i] = t.textCell(&r, i)
 		}
 		// A record that a Reader could take for a blank line, a comment, totals or units gets
 		// quotation marks around all its cells, which tell the Reader to keep it.
 		isEmpty := !slices.ContainsFunc(cells, hasText)
-		hasOnlyTexts := !slices.ContainsFunc(cells, func(c Cell) bool { return c.Kind != TextCell })
+		hasOnlyTexts := !slices.ContainsFunc(cells, func(cell Cell) bool { return cell.Kind != TextCell })
 		isLikeUnits := isFirst && hasUnits && !isEmpty
 		isFirst = isFirst && isEmpty
 		if (isEmpty && hasOnlyTexts) || looksOdd(cells, names) || isLikeUnits {
@@ -377,6 +368,22 @@ func (t *Table) WriteText(to io.Writer, f Format, raw bool) (escaped int, err er
 	return w.escaped, errors.Join(err, w.out.Flush())
 }
 
+// textCell returns value i of a row as a cell of a CSV or TSV file.
+func (t *Table) textCell(r *TableRow, i int) Cell {
+	schema := t.Schema(i)
+	cell, _ := schema.WithUnit(CellOf(r.Values[i]))
+	// As texts, the infinities would get an apostrophe, which would make the column text.
+	if schema.is(Float) && (cell.Text == "+Inf" || cell.Text == "-Inf") {
+		cell.Kind = NumberCell
+	}
+	// Quotation marks tell an empty text from no value, where a column or a list can have both.
+	if cell.Kind == TextCell && cell.Text == "" {
+		hasGaps := t.filled[i] < t.rows-t.nulls
+		cell.quoted = r.Shape == ListShape || hasGaps || (schema != nil && schema.isPointer)
+	}
+	return cell
+}
+
 // beginsLikeUnits reports whether a Reader may take the first row with values for a row of units.
 // It reports false if the header needs quotation marks: quoting the row would not help then,
 // because the file would look like that of a program which quotes all texts.
@@ -386,15 +393,15 @@ func (t *Table) beginsLikeUnits() (bool, error) {
 	}
 	var rows []row
 	size := 0
-	err := t.Each(func(tr TableRow) error {
+	err := t.Each(func(tableRow TableRow) error {
 		var r row
-		for _, value := range tr.Values {
+		for _, value := range tableRow.Values {
 			r.cells = append(r.cells, Cell{Text: CellOf(value).Text})
 		}
-		if !r.empty() {
+		if !r.isEmpty() {
 			rows = append(rows, r)
 		}
-		size += len(tr.Record)
+		size += len(tableRow.Record)
 		// io.EOF only ends the loop early.
 		if len(rows) == unitsRows || size > sampleBytes {
 			return io.EOF
@@ -411,7 +418,8 @@ func (t *Table) beginsLikeUnits() (bool, error) {
 // and not for data, JSON, a comment, a line such as sep=; or the signature of bzip2, BZh.
 func isPlainHeader(names []string) bool {
 	first, _ := utf8.DecodeRuneInString(names[0])
-	if !unicode.IsLetter(first) && first != '_' || json.Valid([]byte(names[0])) || strings.HasPrefix(names[0], "BZh") {
+	beginsLikeName := unicode.IsLetter(first) || first == '_'
+	if !beginsLikeName || json.Valid([]byte(names[0])) || strings.HasPrefix(names[0], "BZh") {
 		return false
 	}
 	return !slices.ContainsFunc(names, func(name string) bool {
@@ -425,8 +433,8 @@ type textWriter struct {
 	out       *bufio.Writer // keeps errors until Flush
 	separator string
 	special   string // characters that need quotation marks
-	raw       bool
-	escaped   int
+	raw       bool   // formulas get no apostrophe
+	escaped   int    // number of the cells that have got one
 }
 
 func (w *textWriter) row(cells []Cell) {

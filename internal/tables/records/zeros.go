@@ -18,44 +18,44 @@ type omission struct {
 	// witnesses matter for a field behind an embedded pointer, which also vanishes from JSON if the
 	// pointer is nil. They are the positions of all fields behind that pointer. A record with any
 	// of them proves that the pointer is set.
-	witnesses []int
-	alwaysHas bool // a record has one of the witnesses unless the pointer is nil
+	witnesses      []int
+	hasSureWitness bool // a record has one of the witnesses unless the pointer is nil
 }
 
-// omissionOf returns the omission of one of the fields of a struct, or nil.
-func omissionOf(f *writtenField, s *Schema, all []*writtenField) *omission {
-	if !f.omitEmpty && !f.omitZero {
+// omissionOf returns the omission of a field, or nil. siblings are all fields of its struct.
+func omissionOf(field *writtenField, schema *Schema, siblings []*writtenField) *omission {
+	if !field.omitEmpty && !field.omitZero {
 		return nil
 	}
-	o := &omission{}
-	switch u := f.typ.Underlying().(type) {
+	omitted := &omission{}
+	switch u := field.typ.Underlying().(type) {
 	case *types.Basic:
 		if u.Info()&types.IsString != 0 {
 			return nil
 		}
-		o.zero = basicZero(f, u, s)
+		omitted.zero = basicZero(field, u, schema)
 	case *types.Struct, *types.Array:
-		if !f.omitZero || isTimeMethod(methodOf(f.typ, "IsZero", true)) {
+		if !field.omitZero || isTimeMethod(methodOf(field.typ, "IsZero")) {
 			return nil
 		}
 	default:
 		return nil
 	}
-	for i, other := range all {
-		if f.pointers != "" && strings.HasPrefix(other.pointers, f.pointers) {
-			o.witnesses = append(o.witnesses, i)
-			isAlwaysWritten := other.pointers == f.pointers && !other.omitEmpty && !other.omitZero
-			o.alwaysHas = o.alwaysHas || isAlwaysWritten
+	for i, other := range siblings {
+		if field.pointers != "" && strings.HasPrefix(other.pointers, field.pointers) {
+			omitted.witnesses = append(omitted.witnesses, i)
+			isAlwaysWritten := other.pointers == field.pointers && !other.omitEmpty && !other.omitZero
+			omitted.hasSureWitness = omitted.hasSureWitness || isAlwaysWritten
 		}
 	}
-	return o
+	return omitted
 }
 
 // basicZero returns the JSON that an omitted number or bool would have, or nil if a method decides
 // about it.
 func basicZero(f *writtenField, b *types.Basic, s *Schema) json.RawMessage {
 	hasOwnJSON := schemaByMethod(f.typ) != nil && !s.Duration
-	if hasOwnJSON || (f.omitZero && methodOf(f.typ, "IsZero", true) != nil) {
+	if hasOwnJSON || (f.omitZero && methodOf(f.typ, "IsZero") != nil) {
 		return nil
 	}
 	zero := "0"
@@ -74,8 +74,9 @@ func basicZero(f *writtenField, b *types.Basic, s *Schema) json.RawMessage {
 // Zeros gives the records of a table the zeros that the tag options omitempty and omitzero have
 // taken from their JSON. Without them, readers of the table would see missing values.
 type Zeros struct {
-	nested          bool // the fields inside a cell have columns too
-	filled, unknown map[string]bool
+	nested  bool            // the fields inside a cell have columns too
+	filled  map[string]bool // the columns that have got a zero
+	unknown map[string]bool // the columns that may lack a zero which Zeros cannot supply
 
 	objects int                    // number of the objects that Watch has seen
 	watched map[string]*watchedKey // their keys
@@ -83,9 +84,10 @@ type Zeros struct {
 
 // watchedKey describes the values of a key in records without a schema.
 type watchedKey struct {
-	count int
-	// some value is 0, false or neither a number nor a bool, so no zeros of the key are in doubt
-	cleared bool
+	count int // number of the objects that have the key
+	// isRuledOut means that no zeros were omitted: some value is 0, false, or neither a number nor
+	// a bool.
+	isRuledOut bool
 }
 
 // NewZeros returns the Zeros for a table of a format.
@@ -113,47 +115,34 @@ func (z *Zeros) FillEntries(object json.RawMessage, s *Schema) json.RawMessage {
 	return append(b, '}')
 }
 
-// appendKey begins a member of the object or list that is open at the end of b. The key is nil in a
-// list.
-func appendKey(b, key []byte) []byte {
-	if last := b[len(b)-1]; last != '{' && last != '[' {
-		b = append(b, ',')
-	}
-	if key == nil {
-		return b
-	}
-	return append(append(b, key...), ':')
-}
-
 // appendFilled appends a value with its zeros. prefix begins the names of its fields in notes.
-func (z *Zeros) appendFilled(b, value []byte, s *Schema, prefix string) []byte {
-	if s == nil || !s.omits {
-		return append(b, value...)
-	}
-	if value[0] != '{' && value[0] != '[' {
+func (z *Zeros) appendFilled(b, value []byte, schema *Schema, prefix string) []byte {
+	if schema == nil || !schema.omits || !isNested(value) {
 		return append(b, value...)
 	}
 	b = append(b, value[0])
-	present, n := make([]bool, len(s.Fields)), 0
+	present := make([]bool, len(schema.Fields)) // the fields for which the object has a key
+	position := 0
 	for key, member := range members(value) {
-		inner, innerPrefix, i := s.Elem, prefix, -1
+		inner, innerPrefix := schema.Elem, prefix
 		switch {
-		case s.Tuple && n < len(s.Fields):
-			inner = s.Fields[n].Schema
-		case s.Kind == Struct && key != nil:
-			i = fieldIndex(s.Fields, keyText(key))
+		case schema.Tuple && position < len(schema.Fields):
+			inner = schema.Fields[position].Schema
+		case schema.Kind == Struct && key != nil:
+			if i := fieldIndex(schema.Fields, unquote(key)); i >= 0 {
+				present[i] = true
+				inner = schema.Fields[i].Schema
+				innerPrefix = prefix + schema.Fields[i].Name + "."
+			}
 		}
-		if i >= 0 {
-			present[i], inner, innerPrefix = true, s.Fields[i].Schema, prefix+s.Fields[i].Name+"."
-		}
-		if !z.nested {
+		if !z.nested { // the member is one cell, whose JSON stays as it is
 			inner = nil
 		}
 		b = z.appendFilled(appendKey(b, key), member, inner, innerPrefix)
-		n++
+		position++
 	}
 	if value[0] == '{' {
-		b = z.appendOmitted(b, s.Fields, present, prefix)
+		b = z.appendOmitted(b, schema.Fields, present, prefix)
 	}
 	return append(b, value[len(value)-1])
 }
@@ -161,17 +150,17 @@ func (z *Zeros) appendFilled(b, value []byte, s *Schema, prefix string) []byte {
 // appendOmitted appends the members for the fields that an object lacks because they are zero.
 func (z *Zeros) appendOmitted(b []byte, fields []SchemaField, present []bool, prefix string) []byte {
 	for i, f := range fields {
-		o := f.Schema.omission
-		if o == nil || present[i] {
+		omitted := f.Schema.omission
+		if omitted == nil || present[i] {
 			continue
 		}
-		exists := o.witnesses == nil || slices.ContainsFunc(o.witnesses, func(j int) bool { return present[j] })
+		fieldExists := omitted.witnesses == nil || slices.ContainsFunc(omitted.witnesses, func(j int) bool { return present[j] })
 		switch {
-		case exists && o.zero != nil:
-			b = append(appendKey(b, appendText(nil, f.Name)), o.zero...)
+		case fieldExists && omitted.zero != nil:
+			b = append(appendKey(b, appendText(nil, f.Name)), omitted.zero...)
 			z.MarkFilled(prefix + f.Name)
 		// The zero is unknown, or the record does not show whether the embedded pointer is nil.
-		case exists || !o.alwaysHas:
+		case fieldExists || !omitted.hasSureWitness:
 			z.MarkUnknown(prefix + f.Name)
 		}
 	}
@@ -203,8 +192,8 @@ func (z *Zeros) Watch(record json.RawMessage, s *Schema) {
 			z.watched[name] = key
 		}
 		key.count++
-		isKept := string(value) == "true" || (isJSONNumber(value) && string(value) != "0")
-		key.cleared = key.cleared || !isKept
+		isNonZero := string(value) == "true" || (isJSONNumber(value) && string(value) != "0")
+		key.isRuledOut = key.isRuledOut || !isNonZero
 	}
 }
 
@@ -212,7 +201,7 @@ func (z *Zeros) Watch(record json.RawMessage, s *Schema) {
 func (z *Zeros) Notes() (notes []string) {
 	doubtful := map[string]bool{}
 	for name, key := range z.watched {
-		if key.count < z.objects && !key.cleared {
+		if key.count < z.objects && !key.isRuledOut {
 			doubtful[name] = true
 		}
 	}

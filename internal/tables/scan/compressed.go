@@ -16,7 +16,7 @@ func Begins(r *bufio.Reader, signatures ...string) bool {
 next:
 	for _, s := range signatures {
 		for i := range len(s) {
-			if b, err := r.Peek(i + 1); err != nil || s[i] != '?' && b[i] != s[i] {
+			if b, err := r.Peek(i + 1); err != nil || (s[i] != '?' && b[i] != s[i]) {
 				continue next
 			}
 		}
@@ -28,15 +28,15 @@ next:
 // isZstd reports whether r begins with a frame of zstd, or with a skippable frame (RFC 8878).
 func isZstd(r *bufio.Reader) bool {
 	first, err := r.Peek(1)
+	// A skippable frame begins with any byte from 0x50 to 0x5f.
 	return Begins(r, "\x28\xb5\x2f\xfd") || (err == nil && first[0]&0xf0 == 0x50 && Begins(r, "?\x2a\x4d\x18"))
 }
 
 // Decompress returns the content of a file, and the name of its compression if it has one.
-func Decompress(in io.Reader, codecs Codecs) (*bufio.Reader, string, error) {
-	r := bufio.NewReaderSize(&steadyReader{r: in}, SampleBytes)
+func Decompress(in io.Reader, codecs Codecs) (content *bufio.Reader, compression string, err error) {
+	r := bufio.NewReaderSize(&stickyErrorReader{r: in}, SampleBytes)
 	var unpacked io.Reader
 	var name string
-	var err error
 	switch {
 	case Begins(r, "\x1f\x8b"):
 		name = "gzip"
@@ -47,14 +47,15 @@ func Decompress(in io.Reader, codecs Codecs) (*bufio.Reader, string, error) {
 		name = "zstd"
 		unpacked, err = codecs.Unzstd(r)
 	case Begins(r, "BZh?1AY&SY", "BZh?\x17\x72\x45\x38\x50\x90"): // a block, or the end of an empty file
-		name, unpacked = "bzip2", bzip2.NewReader(r)
+		name = "bzip2"
+		unpacked = bzip2.NewReader(r)
 	default:
 		return r, "", nil
 	}
 	if err != nil {
 		return nil, "", fmt.Errorf("is not complete or damaged: %s: %w", name, err)
 	}
-	return bufio.NewReaderSize(&steadyReader{r: &decompressor{unpacked, name}}, SampleBytes), name, nil
+	return bufio.NewReaderSize(&stickyErrorReader{r: &decompressor{r: unpacked, name: name}}, SampleBytes), name, nil
 }
 
 // decompressor adds the name of the compression to errors.
@@ -63,26 +64,26 @@ type decompressor struct {
 	name string
 }
 
-func (u *decompressor) Read(b []byte) (int, error) {
-	n, err := u.r.Read(b)
+func (d *decompressor) Read(b []byte) (int, error) {
+	n, err := d.r.Read(b)
 	if err != nil && !errors.Is(err, io.EOF) {
-		err = fmt.Errorf("the %s file is not complete or damaged: %w", u.name, err)
+		err = fmt.Errorf("the %s file is not complete or damaged: %w", d.name, err)
 	}
 	return n, err
 }
 
-// steadyReader returns either bytes or an error, and repeats an error for ever. So a look ahead
-// cannot swallow an error, and no caller sees an error before it needs more bytes.
-type steadyReader struct {
+// stickyErrorReader returns either bytes or an error, and repeats an error for ever. So a look
+// ahead cannot swallow an error, and no caller sees an error before it needs more bytes.
+type stickyErrorReader struct {
 	r   io.Reader
 	err error
 }
 
-func (s *steadyReader) Read(p []byte) (n int, err error) {
-	const patience = 100 // empty reads in a row, as in package bufio
+func (s *stickyErrorReader) Read(p []byte) (n int, err error) {
+	const maxEmptyReads = 100 // empty reads in a row, as in package bufio
 	for try := 0; n == 0 && s.err == nil; try++ {
 		n, s.err = s.r.Read(p)
-		if n == 0 && s.err == nil && try == patience {
+		if n == 0 && s.err == nil && try == maxEmptyReads {
 			s.err = io.ErrNoProgress
 		}
 	}

@@ -12,30 +12,30 @@ import (
 	"golang.org/x/text/transform"
 )
 
-// hasMark reports whether r begins with the byte-order mark of UTF-8 or UTF-16.
-func hasMark(r *bufio.Reader) bool { return Begins(r, "\xef\xbb\xbf", "\xff\xfe", "\xfe\xff") }
+// hasByteOrderMark reports whether r begins with the byte-order mark of UTF-8 or UTF-16.
+func hasByteOrderMark(r *bufio.Reader) bool { return Begins(r, "\xef\xbb\xbf", "\xff\xfe", "\xfe\xff") }
 
 // Decode returns the text of a file. A byte-order mark beats the named encoding, and the empty name
 // means UTF-8. limit is the largest size of a record in bytes.
-func Decode(r *bufio.Reader, name string, codecs Codecs, limit int) (*Text, error) {
+func Decode(r *bufio.Reader, encodingName string, codecs Codecs, limit int) (*Text, error) {
 	var decoder transform.Transformer = transform.Nop
-	isMarked := hasMark(r)
+	isMarked := hasByteOrderMark(r)
 	switch {
 	case isMarked: // BOMOverride waits for three bytes, which would hold back a short first line of a pipe
 		decoder = unicode.BOMOverride(decoder)
-	case name == "" && Begins(r, "\x00", "?\x00"):
+	case encodingName == "" && Begins(r, "\x00", "?\x00"):
 		return nil, Errorf(1, "has a NUL byte: text in UTF-16 without a byte-order mark needs --encoding utf-16le or --encoding utf-16be")
-	case name == "": // UTF-8 needs no decoder
+	case encodingName == "": // UTF-8 needs no decoder
 	case codecs == nil:
 		return nil, errNoCodecs
 	default:
 		var err error
-		if decoder, err = codecs.Decoder(name); err != nil {
+		if decoder, err = codecs.Decoder(encodingName); err != nil {
 			return nil, err
 		}
 	}
 	t := newText(transform.NewReader(r, transform.Chain(decoder, &lineEnds{}, utf8Validator{})), 1, limit)
-	t.IsPlain = !isMarked && name == ""
+	t.IsPlain = !isMarked && encodingName == ""
 	return t, nil
 }
 
@@ -54,7 +54,7 @@ func decodingError(err error, line int) error {
 	case errors.Is(err, encoding.ErrInvalidUTF8):
 		return Errorf(line, "is not UTF-8: if the file is text, name its encoding, as in --encoding windows-1252")
 	case errors.Is(err, ErrUndefined):
-		return &LineError{line, err}
+		return &LineError{Line: line, Err: err}
 	}
 	return err
 }
@@ -73,20 +73,22 @@ func (utf8Validator) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, err
 // old Macs. In other files a carriage return can be a part of a cell, so it stays.
 type lineEnds struct {
 	transform.NopResetter
-	isKnown, isMac bool
+	isKnown bool // the first line end has been seen
+	isMac   bool // that line end is a carriage return alone
 }
 
 func (l *lineEnds) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, err error) {
-	hasLineEnd := func() bool { return bytes.IndexByte(src, '\n') >= 0 || bytes.IndexByte(src, '\r') >= 0 } // IndexAny is slow
-	if !l.isKnown && hasLineEnd() {
-		if i := bytes.IndexAny(src, "\r\n"); i >= 0 {
-			// Only the byte after the carriage returns tells \r from \r\n, so wait for it.
-			next := bytes.TrimLeft(src[i:], "\r")
-			if len(next) == 0 && !atEOF && len(src)-i <= len("\r\r") {
-				src, err = src[:i], transform.ErrShortSrc
-			} else {
-				l.isKnown, l.isMac = true, len(next) == 0 || next[0] != '\n'
-			}
+	// IndexAny is slow, so IndexByte first checks that there is a line end.
+	if !l.isKnown && (bytes.IndexByte(src, '\n') >= 0 || bytes.IndexByte(src, '\r') >= 0) {
+		i := bytes.IndexAny(src, "\r\n")
+		// Only the byte after the carriage returns tells \r from \r\n and \r\r\n, so wait for it.
+		next := bytes.TrimLeft(src[i:], "\r")
+		if len(next) == 0 && !atEOF && len(src)-i <= len("\r\r") {
+			src = src[:i]
+			err = transform.ErrShortSrc
+		} else {
+			l.isKnown = true
+			l.isMac = len(next) == 0 || next[0] != '\n'
 		}
 	}
 	n := copy(dst, src)

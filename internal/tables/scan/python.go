@@ -6,7 +6,8 @@ import (
 	"golang.org/x/text/transform"
 )
 
-// pythonWords has farm's notation for the words with which Python writes floats that JSON lacks.
+// pythonWords maps the bare words that Python writes for floats which JSON lacks to the JSON
+// strings that farm uses for them.
 var pythonWords = map[string]string{
 	"NaN": `"NaN"`, "Infinity": `"+Inf"`, "-Infinity": `"-Inf"`,
 	"nan": `"NaN"`, "inf": `"+Inf"`, "-inf": `"-Inf"`,
@@ -28,7 +29,8 @@ func mayHavePythonWord(b []byte) bool {
 // pythonFilter replaces pythonWords outside the strings of JSON.
 type pythonFilter struct {
 	transform.NopResetter
-	inString, escaped bool
+	inString bool // the next byte is inside a JSON string
+	escaped  bool // the previous byte is a backslash that escapes it
 }
 
 func (f *pythonFilter) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, err error) {
@@ -36,10 +38,13 @@ func (f *pythonFilter) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, e
 	lines := src[:bytes.LastIndexByte(src[:min(len(src), len(dst))], '\n')+1]
 	if len(lines) > 0 && !mayHavePythonWord(lines) {
 		nSrc = copy(dst, lines)
-		nDst, f.inString, f.escaped = nSrc, false, false
+		nDst = nSrc
+		f.inString, f.escaped = false, false
 	}
 	n := f.copyPlain(dst[nDst:], src[nSrc:])
-	nDst, nSrc = nDst+n, nSrc+n
+	nDst += n
+	nSrc += n
+	// The rest goes byte by byte.
 	for nSrc < len(src) {
 		if nDst == len(dst) {
 			return nDst, nSrc, transform.ErrShortDst
@@ -47,11 +52,11 @@ func (f *pythonFilter) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, e
 		switch c := src[nSrc]; {
 		case f.inString:
 			// A string ends at a quotation mark that is not escaped, or at the end of the line.
-			f.inString, f.escaped = c != '\n' && (f.escaped || c != '"'), !f.escaped && c == '\\'
+			f.inString = c != '\n' && (f.escaped || c != '"')
+			f.escaped = !f.escaped && c == '\\'
 		case c == '"':
 			f.inString, f.escaped = true, false
-		// The byte can begin one of pythonWords. c|0x20 is the lower case of a letter.
-		case c == '-' || c|0x20 == 'n' || c|0x20 == 'i':
+		case c == '-' || lower(c) == 'n' || lower(c) == 'i': // it can begin one of pythonWords
 			word, isComplete := wordAt(src[nSrc:])
 			if !isComplete && !atEOF {
 				return nDst, nSrc, transform.ErrShortSrc
@@ -61,12 +66,14 @@ func (f *pythonFilter) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, e
 				if len(notation) > len(dst)-nDst {
 					return nDst, nSrc, transform.ErrShortDst
 				}
-				nDst, nSrc = nDst+copy(dst[nDst:], notation), nSrc+len(word)
+				nDst += copy(dst[nDst:], notation)
+				nSrc += len(word)
 				continue
 			}
 		}
 		dst[nDst] = src[nSrc]
-		nDst, nSrc = nDst+1, nSrc+1
+		nDst++
+		nSrc++
 	}
 	return nDst, nSrc, nil
 }
@@ -82,11 +89,13 @@ func (f *pythonFilter) copyPlain(dst, src []byte) int {
 	for rest := part; len(rest) > 0; {
 		plain, escaped, hasEscape := bytes.Cut(rest, []byte{'\\'})
 		// An odd number of quotation marks enters or leaves a string.
-		inString = inString != (bytes.Count(plain, []byte{'"'})%2 == 1)
+		if bytes.Count(plain, []byte{'"'})%2 == 1 {
+			inString = !inString
+		}
 		if hasEscape && !inString {
 			return 0
 		}
-		rest = escaped[min(1, len(escaped)):]
+		rest = escaped[min(1, len(escaped)):] // skip the escaped byte
 	}
 	f.inString = inString
 	return copy(dst, part)
@@ -96,8 +105,11 @@ func (f *pythonFilter) copyPlain(dst, src []byte) int {
 // to tell if this is one of pythonWords.
 func wordAt(b []byte) (word []byte, isComplete bool) {
 	n := 1
-	for n < len(b) && n <= len("-Infinity") && b[n]|0x20 >= 'a' && b[n]|0x20 <= 'z' {
+	for n < len(b) && n <= len("-Infinity") && lower(b[n]) >= 'a' && lower(b[n]) <= 'z' {
 		n++
 	}
 	return b[:n], n < len(b)
 }
+
+// lower returns the lower case of an ASCII letter. It turns no other byte into a letter.
+func lower(c byte) byte { return c | 0x20 }

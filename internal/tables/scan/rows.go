@@ -21,34 +21,36 @@ type Row struct {
 
 // Rows reads the rows of a CSV or TSV file.
 type Rows struct {
-	t         *Text
+	text      *Text
 	separator string
 	parser    *csv.Reader // nil if quotation marks are ordinary characters
-	quoted    []bool
+	quoted    []bool      // the reused memory of Row.Quoted
 }
 
 // Rows returns a reader for the rest of the text.
 func (t *Text) Rows(separator rune, noQuotes bool) *Rows {
-	r := &Rows{t: t, separator: string(separator)}
+	r := &Rows{text: t, separator: string(separator)}
 	if !noQuotes {
 		r.parser = csv.NewReader(t)
-		// FieldsPerRecord -1 allows rows of different lengths.
-		r.parser.Comma, r.parser.FieldsPerRecord, r.parser.ReuseRecord = separator, -1, true
-		// it would also remove a tab that is the separator
+		r.parser.Comma = separator
+		r.parser.FieldsPerRecord = -1 // rows can have different lengths
+		r.parser.ReuseRecord = true
+		// TrimLeadingSpace would also remove a tab that is the separator.
 		r.parser.TrimLeadingSpace = !unicode.IsSpace(separator)
 		r.parser.LazyQuotes = true // for cells such as 5" pipe; findQuoted refuses the other cases
 	}
 	return r
 }
 
-// Next returns the next row, or io.EOF. It skips empty lines.
+// Next returns the next row, or io.EOF. It skips empty lines, unless quotation marks are ordinary
+// characters.
 func (r *Rows) Next() (Row, error) {
 	row, text, err := r.read()
 	if err != nil {
 		return Row{}, err
 	}
-	if len(text) > r.t.limit {
-		return Row{}, TooLong(row.Line, r.t.limit)
+	if len(text) > r.text.limit {
+		return Row{}, TooLong(row.Line, r.text.limit)
 	}
 	row.Size = len(text)
 	if inner := bytes.TrimRight(text, "\r\n"); bytes.IndexByte(inner, '\n') >= 0 || bytes.IndexByte(inner, '\r') >= 0 {
@@ -64,30 +66,30 @@ func (r *Rows) Next() (Row, error) {
 			row.Cells[i] = strings.TrimSpace(cell)
 		}
 	}
-	r.t.take(len(text))
+	r.text.consume(len(text))
 	return row, nil
 }
 
 // read parses a row. It leaves the text of the row at the beginning of the Text's window.
 func (r *Rows) read() (row Row, text []byte, err error) {
 	if r.parser == nil {
-		line, n, err := r.t.PeekLine()
-		return Row{Cells: strings.Split(string(line), r.separator), Line: r.t.line}, r.t.window()[:n], err
+		line, n, err := r.text.PeekLine()
+		return Row{Cells: strings.Split(string(line), r.separator), Line: r.text.line}, r.text.window()[:n], err
 	}
 	row.Cells, err = r.parser.Read()
-	if errors.Is(err, ErrLimit) && bytes.IndexByte(r.t.window()[:min(r.t.limit, len(r.t.window()))], '"') >= 0 {
-		return row, nil, Errorf(r.t.line, "begins a record of more than %d bytes, or has a quotation mark that is not closed (--no-quotes reads the marks as text): %w", r.t.limit, ErrLimit)
+	if errors.Is(err, ErrLimit) && bytes.IndexByte(r.text.window()[:min(r.text.limit, len(r.text.window()))], '"') >= 0 {
+		return row, nil, Errorf(r.text.line, "begins a record of more than %d bytes, or has a quotation mark that is not closed (--no-quotes reads the marks as text): %w", r.text.limit, ErrLimit)
 	}
 	if err != nil {
 		return row, nil, err
 	}
-	text = r.t.upTo(r.parser.InputOffset())
+	text = r.text.upTo(r.parser.InputOffset())
 	for bytes.HasPrefix(text, newline) || bytes.HasPrefix(text, []byte("\r\n")) { // the parser has skipped these lines
 		n := bytes.IndexByte(text, '\n') + 1
-		r.t.take(n)
+		r.text.consume(n)
 		text = text[n:]
 	}
-	row.Line = r.t.line
+	row.Line = r.text.line
 	return row, text, nil
 }
 
@@ -95,6 +97,8 @@ func (r *Rows) read() (row Row, text []byte, err error) {
 // with a quotation mark and does not end with its closing mark, because the parser then joins
 // cells.
 func (r *Rows) findQuoted(row *Row, text []byte) error {
+	// startOf turns the parser's line and column of a cell into a position in text. It moves line
+	// and lineStart forward, so it must get the cells in order.
 	line, _ := r.parser.FieldPos(0)
 	lineStart := 0
 	startOf := func(cell int) int {
@@ -122,7 +126,7 @@ func (r *Rows) findQuoted(row *Row, text []byte) error {
 			first, _, _ := bytes.Cut(raw, newline)
 			return Errorf(row.Line, "has a cell that begins with a quotation mark and does not end with one, %.40q: --no-quotes reads the marks as text", bytes.TrimSpace(first))
 		}
-		// the parser has dropped each \r before a \n, so take the raw text
+		// The parser has dropped each \r before a \n, so take the raw text.
 		if bytes.IndexByte(raw, '\r') >= 0 {
 			row.Cells[i] = strings.ReplaceAll(string(raw[1:bytes.LastIndexByte(raw, '"')]), `""`, `"`)
 		}

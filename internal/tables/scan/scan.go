@@ -1,6 +1,8 @@
 // Package scan turns the bytes of a data file into lines, rows or JSON values. Libraries do the
 // parsing: x/text, encoding/csv and jsontext. This package adds line numbers and a limit for the
 // size of a record. It never interprets a cell, and never looks for a header; package records does.
+//
+// Decompress and Decode turn a file into a Text, whose methods Rows and Values return the parsers.
 package scan
 
 import (
@@ -14,8 +16,8 @@ import (
 // ErrLimit is returned for a record that exceeds a limit.
 var ErrLimit = errors.New("limit exceeded")
 
-// Codecs provides the libraries that programs which use farm/tasks must not link. Package codecs
-// implements it.
+// Codecs provides zstd and the encodings other than Unicode. Their libraries are behind an
+// interface so that programs which use farm/tasks do not link them. Package codecs implements it.
 type Codecs interface {
 	Unzstd(io.Reader) (io.Reader, error)
 	// Decoder returns the transformer from an encoding to UTF-8.
@@ -35,7 +37,7 @@ func (e *LineError) Unwrap() error { return e.Err }
 
 // Errorf returns a *LineError.
 func Errorf(line int, format string, args ...any) error {
-	return &LineError{line, fmt.Errorf(format, args...)}
+	return &LineError{Line: line, Err: fmt.Errorf(format, args...)}
 }
 
 // TooLong returns the error for a record that has more bytes than the limit.

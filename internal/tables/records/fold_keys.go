@@ -26,6 +26,7 @@ func NewFoldKeys(t *Type) *FoldKeys {
 	return &FoldKeys{typ: t, last: map[*Type]assignment{}}
 }
 
+// mayHaveStruct reports whether the type contains a struct, or is a stub that may hide one.
 func (t *Type) mayHaveStruct() bool {
 	switch {
 	case t.Tuple:
@@ -41,14 +42,16 @@ func (t *Type) mayHaveStruct() bool {
 // then seem to be different names for one thing.
 func (k *FoldKeys) Match(result []byte) ([]byte, error) { return k.match(trimBlank(result), k.typ) }
 
+// match is Match for a part of a result and its type, which can be nil.
 func (k *FoldKeys) match(value []byte, declared *Type) (matched []byte, err error) {
-	if declared == nil || (value[0] != '{' && value[0] != '[') || !declared.mayHaveStruct() {
+	if declared == nil || !isNested(value) || !declared.mayHaveStruct() {
 		return nil, nil
 	}
 	t := declared.complete()
 	var keys, values [][]byte
 	for key, member := range members(value) {
-		keys, values = append(keys, key), append(values, member)
+		keys = append(keys, key)
+		values = append(values, member)
 	}
 	var fields []*Field
 	if t.Kind == Struct && !t.Tuple && value[0] == '{' {
@@ -61,11 +64,13 @@ func (k *FoldKeys) match(value []byte, declared *Type) (matched []byte, err erro
 		var inner *Type
 		switch {
 		case fields == nil:
-			inner, _ = t.part(i, key)
+			inner, _ = t.memberType(i, key)
 		case fields[i] != nil:
 			inner = fields[i].Type
+			// encoding/json ignores case by itself. The key still has its quotation marks.
 			if name := fields[i].Name; !bytes.EqualFold(key[1:len(key)-1], []byte(name)) {
-				keys[i], changed = appendText(nil, name), true
+				keys[i] = appendText(nil, name)
+				changed = true
 			}
 		}
 		member, err := k.match(values[i], inner)
@@ -73,7 +78,8 @@ func (k *FoldKeys) match(value []byte, declared *Type) (matched []byte, err erro
 			return nil, err
 		}
 		if member != nil {
-			values[i], changed = member, true
+			values[i] = member
+			changed = true
 		}
 	}
 	if !changed {
@@ -87,11 +93,13 @@ func (k *FoldKeys) fieldsFor(declared *Type, keys [][]byte) ([]*Field, error) {
 	if last, ok := k.last[declared]; ok && slices.EqualFunc(last.keys, keys, bytes.Equal) {
 		return last.fields, nil
 	}
-	t, names := declared.complete(), make([]string, len(keys))
+	t := declared.complete()
+	names := make([]string, len(keys))
 	for i, key := range keys {
-		names[i] = keyText(key)
+		names[i] = unquote(key)
 	}
-	fields, unread := t.assign(names), ""
+	fields := t.assignFields(names)
+	unread := "" // the first key that fills no field
 	for i, name := range names {
 		if t.field(name) != nil {
 			continue
@@ -99,19 +107,20 @@ func (k *FoldKeys) fieldsFor(declared *Type, keys [][]byte) ([]*Field, error) {
 		if t.similarField(name) == nil { // such as _id beside ID
 			fields[i] = nil
 		}
-		if why := t.unsettable(t.privateName(name)); fields[i] == nil && why != "" {
+		if fields[i] != nil {
+			continue
+		}
+		if why := t.whyUnsettable(t.privateName(name)); why != "" {
 			return nil, fmt.Errorf("the result has the key %s for %s, but %s", quote(name), t.Name, why)
 		}
-		if fields[i] == nil {
-			unread = cmp.Or(unread, quote(name))
-		}
+		unread = cmp.Or(unread, quote(name))
 	}
-	if empty := t.unfilled(fields); unread != "" && empty != "" {
+	if empty := t.firstUnfilled(fields); unread != "" && empty != "" {
 		const text = "the key %s fills no field of %s, and no key fills its field %s: give that field the name of its key, " +
 			"or make it a pointer or give it the tag option omitempty if it may stay empty, and start a new job"
 		return nil, fmt.Errorf(text, unread, t.Name, empty)
 	}
-	k.last[declared] = assignment{slices.Clone(keys), fields}
+	k.last[declared] = assignment{keys: slices.Clone(keys), fields: fields}
 	return fields, nil
 }
 
@@ -126,8 +135,8 @@ func (t *Type) privateName(key string) string {
 	return key
 }
 
-// unfilled returns the name of a field that needs a key and is not among the filled ones, or "".
-func (t *Type) unfilled(filled []*Field) string {
+// firstUnfilled returns the name of a field that needs a key and is not filled, or "".
+func (t *Type) firstUnfilled(filled []*Field) string {
 	if len(t.Fields) == 0 && len(t.Private) > 0 {
 		return t.Private[0] + ", which is not exported"
 	}
