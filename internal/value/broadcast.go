@@ -13,8 +13,8 @@ import (
 // only on the type and the length. So a comparison with the last encoding decides exactly whether a
 // slice is part of a broadcast, and otherwise one copy makes the new encoding.
 
-// minBytes is the size from which a slice is worth the comparison.
-const minBytes = 1 << 10
+// minNumbersBytes is the size from which a slice is worth the comparison.
+const minNumbersBytes = 1 << 10
 
 var isLittleEndian = binary.NativeEndian.Uint16([]byte{1, 0}) == 1
 
@@ -33,7 +33,7 @@ func NumbersMemory(v any) (memory []byte) {
 	case []complex128:
 		memory = memoryOf(list)
 	}
-	if len(memory) < minBytes || !isLittleEndian {
+	if len(memory) < minNumbersBytes || !isLittleEndian {
 		return nil
 	}
 	return memory
@@ -44,7 +44,8 @@ func memoryOf[T any](list []T) []byte {
 	return unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(list))), len(list)*int(unsafe.Sizeof(element)))
 }
 
-// NumbersEncoding is an encoded value. The zero NumbersEncoding has none.
+// NumbersEncoding is the encoding of the value that was sent last. Only if that value is a large
+// slice of numbers can Is and Overwrite succeed. The zero NumbersEncoding matches no value.
 type NumbersEncoding struct {
 	Bytes []byte
 	typ   reflect.Type // nil unless the value has NumbersMemory
@@ -59,20 +60,20 @@ func NumbersEncodingOf(v any, encoded []byte) NumbersEncoding {
 	return NumbersEncoding{Bytes: encoded}
 }
 
-// isLike reports whether v is a large slice of numbers with the type and length of e's value, so
-// that both encodings have the same header.
-func (e NumbersEncoding) isLike(v any) bool {
+// hasHeaderOf reports whether v is a large slice of numbers with the type and length of e's value,
+// so that both encodings have the same header.
+func (e NumbersEncoding) hasHeaderOf(v any) bool {
 	return e.typ != nil && reflect.TypeOf(v) == e.typ && len(NumbersMemory(v)) == e.size
 }
 
 // Is reports whether e is certainly the encoding of a value.
 func (e NumbersEncoding) Is(v any) bool {
-	return e.isLike(v) && bytes.HasSuffix(e.Bytes, NumbersMemory(v))
+	return e.hasHeaderOf(v) && bytes.HasSuffix(e.Bytes, NumbersMemory(v))
 }
 
 // Overwrite turns e into the encoding of a value, and reports whether that was possible.
 func (e NumbersEncoding) Overwrite(v any) bool {
-	if !e.isLike(v) {
+	if !e.hasHeaderOf(v) {
 		return false
 	}
 	copy(e.Bytes[len(e.Bytes)-e.size:], NumbersMemory(v))

@@ -14,8 +14,8 @@ import (
 // the value that was saved: with private fields, NaN, large integers in interfaces and shared
 // pointers. It refuses a value that it could not restore, and a variable of another type.
 
-// MaxCheckpointBytes is the greatest size of an encoded checkpoint. It equals
-// scheduler.MaxCheckpointBytes.
+// MaxCheckpointBytes is the greatest size of an encoded checkpoint. It equals the
+// limit of the scheduler, blobs.MaxCheckpointBytes.
 const MaxCheckpointBytes = 1 << 20
 
 // ErrCheckpointTooLarge is the error for a value above MaxCheckpointBytes.
@@ -23,27 +23,27 @@ var ErrCheckpointTooLarge = fmt.Errorf("the checkpoint has more than %d bytes, w
 
 // EncodeCheckpoint encodes v, or the variable to which it points.
 func EncodeCheckpoint(v any) ([]byte, error) {
-	at := reflect.ValueOf(v)
-	if at.Kind() != reflect.Pointer && v != nil {
-		at = reflect.New(at.Type())
-		at.Elem().Set(reflect.ValueOf(v))
+	pointer := reflect.ValueOf(v)
+	if pointer.Kind() != reflect.Pointer && v != nil { // the codec needs a variable, so make one
+		pointer = reflect.New(pointer.Type())
+		pointer.Elem().Set(reflect.ValueOf(v))
 	}
-	if v == nil || at.IsNil() {
+	if v == nil || pointer.IsNil() {
 		return nil, errors.New("the checkpoint is nil")
 	}
-	units, err := codec.Encode(root(at), codec.Limits{MaxBytes: MaxCheckpointBytes})
-	if e, ok := errors.AsType[*codec.LimitError](err); ok && e.Limit == MaxCheckpointBytes {
+	units, err := codec.Encode(checkpointRoots(pointer), codec.Limits{MaxBytes: MaxCheckpointBytes})
+	if limitErr, ok := errors.AsType[*codec.LimitError](err); ok && limitErr.Limit == MaxCheckpointBytes {
 		return nil, ErrCheckpointTooLarge
 	}
 	if err != nil {
 		return nil, err
 	}
-	return units[0].Data, nil
+	return units[0].Data, nil // one root gives one unit
 }
 
 // CheckCheckpointTarget returns an error unless v is a pointer that DecodeCheckpoint can use.
 func CheckCheckpointTarget(v any) error {
-	if at := reflect.ValueOf(v); at.Kind() != reflect.Pointer || at.IsNil() {
+	if pointer := reflect.ValueOf(v); pointer.Kind() != reflect.Pointer || pointer.IsNil() {
 		return fmt.Errorf("a checkpoint is loaded through a pointer to a variable, but the argument is a %T or nil", v)
 	}
 	return nil
@@ -52,13 +52,14 @@ func CheckCheckpointTarget(v any) error {
 // DecodeCheckpoint replaces the variable to which v points. After an error the variable is
 // unchanged. v must have passed CheckCheckpointTarget.
 func DecodeCheckpoint(data []byte, v any) error {
-	at := reflect.ValueOf(v)
-	if err := codec.Decode(data, root(at), codec.Limits{MaxBytes: MaxCheckpointBytes}); err != nil {
-		return fmt.Errorf("the checkpoint does not fit a variable of type %s: %w", at.Type().Elem(), err)
+	pointer := reflect.ValueOf(v)
+	if err := codec.Decode(data, checkpointRoots(pointer), codec.Limits{MaxBytes: MaxCheckpointBytes}); err != nil {
+		return fmt.Errorf("the checkpoint does not fit a variable of type %s: %w", pointer.Type().Elem(), err)
 	}
 	return nil
 }
 
-func root(pointer reflect.Value) []codec.Root {
+// checkpointRoots presents a variable to the codec as if it were the only one of a namespace.
+func checkpointRoots(pointer reflect.Value) []codec.Root {
 	return []codec.Root{{Name: "checkpoint", Value: pointer.Elem()}}
 }

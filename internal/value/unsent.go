@@ -17,7 +17,8 @@ func UnsentWarning(what string, v reflect.Value) string {
 	s.push(v)
 	for len(s.stack) > 0 {
 		last := len(s.stack) - 1
-		v, s.stack = s.stack[last], s.stack[:last]
+		v = s.stack[last]
+		s.stack = s.stack[:last]
 		if field := s.visit(v); field != "" {
 			const text = "the field %s of %v has the tag `farm:\"-\"`, so it arrives empty in %s of a method: " +
 				"to send its value, use a type without the tag. If it is a cache, clear it first"
@@ -27,6 +28,8 @@ func UnsentWarning(what string, v reflect.Value) string {
 	return ""
 }
 
+// search walks through a value depth first. It visits each pointer, slice and map once, because
+// values can have cycles.
 type search struct {
 	stack []reflect.Value
 	seen  map[reference]bool
@@ -40,7 +43,7 @@ type reference struct {
 }
 
 func (s *search) push(v reflect.Value) {
-	if v.IsValid() && isSuspect(v.Type()) {
+	if v.IsValid() && mayHaveTaggedData(v.Type()) {
 		s.stack = append(s.stack, v)
 	}
 }
@@ -58,10 +61,10 @@ func (s *search) visit(v reflect.Value) string {
 			}
 		}
 	case v.Kind() == reflect.Pointer:
-		if s.isNew(v, 1) {
+		if s.markSeen(v, 1) {
 			s.push(v.Elem())
 		}
-	case v.Kind() == reflect.Array, s.isNew(v, v.Len()): // an array, or a new slice or map
+	case v.Kind() == reflect.Array, s.markSeen(v, v.Len()): // an array, or a new slice or map
 		for key, element := range v.Seq2() {
 			s.push(key)
 			s.push(element)
@@ -70,8 +73,9 @@ func (s *search) visit(v reflect.Value) string {
 	return ""
 }
 
-func (s *search) isNew(v reflect.Value, length int) bool {
-	r := reference{v.Pointer(), length, v.Type()}
+// markSeen records a pointer, slice or map, and reports whether this is its first visit.
+func (s *search) markSeen(v reflect.Value, length int) (isFirst bool) {
+	r := reference{address: v.Pointer(), length: length, typ: v.Type()}
 	known := s.seen[r]
 	s.seen[r] = true
 	return !known
@@ -79,8 +83,8 @@ func (s *search) isNew(v reflect.Value, length int) bool {
 
 func isTagged(f reflect.StructField) bool { return f.Tag.Get("farm") == "-" }
 
-// isData reports whether a type is more than a lock, a function, a channel or the mark of a removed
-// field.
+// isData reports whether a type is more than a lock, a function, a channel or an empty struct,
+// which marks a removed field.
 func isData(t reflect.Type) bool {
 	if t.Kind() == reflect.Pointer {
 		t = t.Elem()
@@ -88,23 +92,23 @@ func isData(t reflect.Type) bool {
 	return t.Size() > 0 && t.PkgPath() != "sync" && t.Kind() != reflect.Func && t.Kind() != reflect.Chan
 }
 
-// suspects has the results of isSuspect by their types.
-var suspects sync.Map
+// taggedDataCache has the results of mayHaveTaggedData by their types.
+var taggedDataCache sync.Map
 
-// isSuspect reports whether the values of a type can have a tagged field with data. Most types
-// cannot, and their values need no search.
-func isSuspect(t reflect.Type) bool {
-	is, known := suspects.Load(t)
+// mayHaveTaggedData reports whether the values of a type can have a tagged field with data. Most
+// types cannot, and their values need no search.
+func mayHaveTaggedData(t reflect.Type) bool {
+	result, known := taggedDataCache.Load(t)
 	if !known {
-		is = hasTaggedData(t, map[reflect.Type]bool{})
-		suspects.Store(t, is)
+		result = hasTaggedData(t, map[reflect.Type]bool{})
+		taggedDataCache.Store(t, result)
 	}
-	return is.(bool)
+	return result.(bool)
 }
 
-// hasTaggedData is isSuspect without the cache. It ignores interfaces, because a struct of a
-// program cannot be sent in one.
-func hasTaggedData(t reflect.Type, seen map[reflect.Type]bool) (has bool) {
+// hasTaggedData is mayHaveTaggedData without the cache. It ignores interfaces, because a struct of
+// a program cannot be sent in one.
+func hasTaggedData(t reflect.Type, seen map[reflect.Type]bool) bool {
 	if seen[t] {
 		return false
 	}
@@ -119,15 +123,17 @@ func hasTaggedData(t reflect.Type, seen map[reflect.Type]bool) (has bool) {
 			return false
 		}
 		for f := range t.Fields() {
-			if isTagged(f) {
-				has = has || isData(f.Type)
-			} else {
-				has = has || hasTaggedData(f.Type, seen)
+			if isTagged(f) && isData(f.Type) {
+				return true
+			}
+			if !isTagged(f) && hasTaggedData(f.Type, seen) {
+				return true
 			}
 		}
+		return false
 	default:
+		return false
 	}
-	return has
 }
 
 // storesItself reports whether a struct asks for its method MarshalBinary, which then decides what

@@ -7,7 +7,8 @@ import (
 	"farm/internal/tables/records"
 )
 
-// Changes counts the values that a file could not store as they are.
+// Changes counts the values that a writer could not store as they are, so that Output.WriteTable
+// can tell the user. "Printed" values are outputs of a command; see printed.go.
 type Changes struct {
 	LongNumbers Count    // numbers that became text, because a spreadsheet would change their digits
 	TextTimes   Count    // times that stayed text, because a spreadsheet has no such date
@@ -33,11 +34,12 @@ type Count struct {
 
 func (c *Count) add(column string) {
 	c.Values++
-	switch {
-	case slices.Contains(c.Columns, column): // already listed
-	case len(c.Columns) < maxCountedColumns:
+	if slices.Contains(c.Columns, column) {
+		return
+	}
+	if len(c.Columns) < maxCountedColumns {
 		c.Columns = append(c.Columns, column)
-	default:
+	} else {
 		c.More = true
 	}
 }
@@ -49,7 +51,8 @@ type PrintedType struct {
 	Text    string // otherwise, the first output that needs text
 }
 
-// countTime counts a time that is stored in UTC, as a multiple of a unit.
+// countTime counts what a time loses when it is stored in UTC and as a multiple of a unit: its
+// zone, or the last digits of its second.
 func (c *Changes) countTime(column string, t time.Time, unit time.Duration) {
 	if _, offset := t.Zone(); offset != 0 {
 		c.ZonedTimes.add(column)

@@ -102,21 +102,21 @@ func (o *Output) WriteTable(t *records.Table, rawCSV bool) (notes []string, err 
 		return changeNotes(changes, "milliseconds"), err
 	default:
 		n, err := t.WriteText(o, o.content.Format, rawCSV)
-		return countNote(nil, n, "text", "farm put ' into %s that a spreadsheet would evaluate as a formula, and removes it when it reads the file; "+
+		return appendCountNote(nil, n, "text", "farm put ' into %s that a spreadsheet would evaluate as a formula, and removes it when it reads the file; "+
 			"for other programs, --raw-csv and .xlsx keep texts unchanged"), err
 	}
 }
 
-// changeNotes describes the changes in a file that stores times in a unit.
+// changeNotes describes the changes for the user. unit names the precision of the file's times.
 func changeNotes(c Changes, unit string) (notes []string) {
-	notes = columnNote(notes, c.LongNumbers, "number", "farm wrote %s as text, because a spreadsheet would lose digits")
-	notes = columnNote(notes, c.TextTimes, "time", "farm wrote %s as text, because a spreadsheet has only the dates from March 1900 to 9999")
-	notes = columnNote(notes, c.ZonedTimes, "time", "farm converted %s to UTC, because the format stores no zone; .jsonl and .csv keep the offset")
-	notes = columnNote(notes, c.CutTimes, "time", "farm cut %s to whole "+unit+"; .jsonl and .csv keep all digits")
+	notes = appendColumnNote(notes, c.LongNumbers, "number", "farm wrote %s as text, because a spreadsheet would lose digits")
+	notes = appendColumnNote(notes, c.TextTimes, "time", "farm wrote %s as text, because a spreadsheet has only the dates from March 1900 to 9999")
+	notes = appendColumnNote(notes, c.ZonedTimes, "time", "farm converted %s to UTC, because the format stores no zone; .jsonl and .csv keep the offset")
+	notes = appendColumnNote(notes, c.CutTimes, "time", "farm cut %s to whole "+unit+"; .jsonl and .csv keep all digits")
 	for _, column := range c.Misfits {
 		notes = append(notes, fmt.Sprintf("the column %q holds JSON, because one of its values does not fit its declared type", column))
 	}
-	notes = countNote(notes, c.LastZeros, "output", "farm wrote %s as text, which a spreadsheet does not add up, because a number would lose the last zero, as 3.10 does; "+
+	notes = appendCountNote(notes, c.LastZeros, "output", "farm wrote %s as text, which a spreadsheet does not add up, because a number would lose the last zero, as 3.10 does; "+
 		"for numbers, print them without such zeros")
 	if c.Printed != nil {
 		notes = append(notes, printedNote(c.Printed))
@@ -138,16 +138,17 @@ func printedNote(p *PrintedType) string {
 	return fmt.Sprintf("the column %q holds text and no numbers, because only text keeps the output %.40q as it is", p.Column, p.Text)
 }
 
-// countNote appends a note about n things, unless there are none.
-func countNote(notes []string, n int, thing, format string) []string {
+// appendCountNote appends a note about n things, unless n is 0. The %s in format becomes a text
+// such as "3 outputs".
+func appendCountNote(notes []string, n int, thing, format string) []string {
 	if n == 0 {
 		return notes
 	}
 	return append(notes, fmt.Sprintf(format, fmt.Sprintf("%d %s", n, present.Noun(n, thing))))
 }
 
-// columnNote is like countNote, and also names the columns.
-func columnNote(notes []string, c Count, thing, format string) []string {
+// appendColumnNote is like appendCountNote, and also names the columns.
+func appendColumnNote(notes []string, c Count, thing, format string) []string {
 	if c.Values == 0 {
 		return notes
 	}

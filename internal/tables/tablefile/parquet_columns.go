@@ -11,21 +11,25 @@ import (
 	"farm/internal/tables/records"
 )
 
+// This file chooses the columns of a Parquet file that the reader decodes and returns. The choice
+// follows a records.Need, which says what the work (the function or command that gets the rows)
+// uses. p.plan is set only if farm wrote the file, and then says how rows become records again.
+
 // chooseColumns decides which columns the table has, and which values the reader decodes. Besides
 // the stored columns, these are the partitions in the path of the file and an index that pandas
 // only describes.
 func (p *parquetFile) chooseColumns(o records.SourceOptions, frame *pandasFrame) {
-	p.chooseWhole(o.Need)
+	p.chooseWholeColumn(o.Need)
 	p.noteSpread(o.Need)
 	partitions := partitionsOf(o.Path)
-	// farm wrote the file (p.plan), and needs all columns to restore its records. The zero Need
-	// takes everything.
+	// Records that are not uniform objects can only be restored from all columns, unchanged. The
+	// zero Need asks for that.
 	if p.plan != nil && (p.plan.Whole != "" || p.plan.Shape != records.ObjectShape) {
 		if len(partitions) > 0 {
-			p.note("has records that are not objects with the same keys, so its folder does not become the column %.40q", partitions[0].key)
+			p.addNote("has records that are not objects with the same keys, so its folder does not become the column %.40q", partitions[0].key)
 		}
 		for _, f := range p.fields {
-			p.prepare(f, records.Need{}, f.name)
+			p.prepareField(f, records.Need{}, f.name)
 		}
 		return
 	}
@@ -33,15 +37,17 @@ func (p *parquetFile) chooseColumns(o records.SourceOptions, frame *pandasFrame)
 	p.addPartitions(partitions, o.Need, frame)
 	// If farm has written null records, no column can be dropped: only all columns together tell
 	// whether a record is null.
-	if p.plan == nil || !p.plan.Nulls {
+	hasNullRecords := p.plan != nil && p.plan.Nulls
+	if !hasNullRecords {
 		p.dropColumns(o.Need, frame)
 	}
 	for _, f := range p.fields {
-		switch need, used := o.Need.Column(f.name); {
-		case f.computed != nil: // nothing to decode
-		case used || p.plan != nil && p.plan.Nulls:
-			p.prepare(f, need, f.name)
-		default:
+		if f.computed != nil { // nothing to decode
+			continue
+		}
+		if need, used := o.Need.Column(f.name); used || hasNullRecords {
+			p.prepareField(f, need, f.name)
+		} else {
 			// The work does not use the column, so it is not decoded.
 			f.computed = func(int) records.Cell { return null }
 		}
@@ -49,14 +55,14 @@ func (p *parquetFile) chooseColumns(o records.SourceOptions, frame *pandasFrame)
 	p.names = namesOf(p.fields)
 }
 
-// chooseWhole applies to a file in which farm wrote lists or maps both in a column for each part
-// and, as a whole, in the last column. If the work asks for that last column by name, it becomes
-// the only one.
-func (p *parquetFile) chooseWhole(row records.Need) {
+// chooseWholeColumn applies to a file in which farm wrote lists or maps both in a column for each
+// part and, as a whole, in the last column. If the work asks for that last column by name, it
+// becomes the only one.
+func (p *parquetFile) chooseWholeColumn(row records.Need) {
 	if p.plan == nil || p.plan.Whole == "" || !row.AsksFor(p.plan.Whole, namesOf(p.fields)) {
 		return
 	}
-	if whole := p.fields[len(p.fields)-1]; whole.convert == nil { // a list or map, and not the JSON of irregular records
+	if whole := p.fields[len(p.fields)-1]; !whole.isLeaf() { // a list or map, and not the JSON of irregular records
 		p.fields, p.names = []*field{whole}, []string{whole.name}
 		p.plan = &plan{Shape: records.ValueShape, Nulls: p.plan.Nulls}
 	}
@@ -69,7 +75,7 @@ func (p *parquetFile) noteSpread(row records.Need) {
 		return
 	}
 	for _, name := range p.plan.Spread {
-		p.note("the command gets each part of the column %.40q, and then the whole column; name the columns that it needs, as in {%.40s}", name, name)
+		p.addNote("the command gets each part of the column %.40q, and then the whole column; name the columns that it needs, as in {%.40s}", name, name)
 	}
 }
 
@@ -80,6 +86,7 @@ func namesOf(fields []*field) (names []string) {
 	return names
 }
 
+// addPartitions adds a column with a constant value for each folder KEY=VALUE above the file.
 func (p *parquetFile) addPartitions(partitions []partition, row records.Need, frame *pandasFrame) {
 	for _, folder := range partitions {
 		need, _ := row.Column(folder.key)
@@ -97,7 +104,7 @@ func (p *parquetFile) addComputed(name, origin string, row records.Need, value f
 	}
 	p.fields = append(p.fields, &field{name: name, computed: value})
 	if !row.ChoosesColumns(namesOf(p.fields)) {
-		p.rule("each row gets the further column %.40q from %s", name, origin)
+		p.addTableNote("each row gets the further column %.40q from %s", name, origin)
 	}
 }
 
@@ -108,46 +115,46 @@ func (p *parquetFile) dropColumns(row records.Need, frame *pandasFrame) {
 	for _, name := range row.Columns(namesOf(p.fields)) {
 		kept[name] = true
 	}
-	p.hasUnnamed = slices.ContainsFunc(p.fields, func(f *field) bool { return !kept[f.name] })
-	isChosen := row.ChoosesColumns(namesOf(p.fields)) || len(p.fields) == 1
+	p.hasDroppedColumns = slices.ContainsFunc(p.fields, func(f *field) bool { return !kept[f.name] })
+	choosesByName := row.ChoosesColumns(namesOf(p.fields))
+	isOnlyColumn := len(p.fields) == 1
 	p.fields = slices.DeleteFunc(p.fields, func(f *field) bool {
-		if isChosen || !frame.isRowNumber(f.name) {
+		if choosesByName || isOnlyColumn || !frame.isRowNumber(f.name) {
 			return !kept[f.name]
 		}
-		p.note("farm leaves out the column %s, which holds the row numbers of pandas; an index with a name is a column", f.name)
+		p.addNote("farm leaves out the column %s, which holds the row numbers of pandas; an index with a name is a column", f.name)
 		return true
 	})
 }
 
-// prepare lets the reader decode those parts of a field that the work needs. column names it in
-// notes.
-func (p *parquetFile) prepare(f *field, need records.Need, column string) {
+// prepareField lets the reader decode those parts of a field that the work needs. column names it
+// in notes.
+func (p *parquetFile) prepareField(f *field, need records.Need, column string) {
 	if f.column.Repeated() {
 		need = need.Element()
 	}
 	switch {
-	// The field is a leaf.
-	case f.convert != nil:
+	case f.isLeaf():
 		f.cursors[0].used = true
 		p.prepareLeaf(f, need, column)
 		return
-	case f.wrapper:
-		p.prepare(f.children[0], need, column)
-	case f.entry:
+	case f.isWrapper:
+		p.prepareField(f.children[0], need, column)
+	case f.isMapEntry:
 		f.children[0].isKey = true
-		p.prepare(f.children[0], records.Need{}, column)
-		p.prepare(f.children[1], need, column)
-	default:
-		used := slices.DeleteFunc(slices.Clone(f.children), func(child *field) bool {
+		p.prepareField(f.children[0], records.Need{}, column)
+		p.prepareField(f.children[1], need, column)
+	default: // a struct
+		needed := slices.DeleteFunc(slices.Clone(f.children), func(child *field) bool {
 			_, used := need.Member(child.name)
 			return !used
 		})
-		if len(used) > 0 { // otherwise keep all: only a decoded member tells whether the struct is null
-			f.children = used
+		if len(needed) > 0 { // otherwise keep all: only a decoded member tells whether the struct is null
+			f.children = needed
 		}
 		for _, child := range f.children {
 			member, _ := need.Member(child.name)
-			p.prepare(child, member, column)
+			p.prepareField(child, member, column)
 		}
 	}
 	f.cursors = slices.DeleteFunc(f.cursors, func(c *cursor) bool { return !c.used })
@@ -160,16 +167,16 @@ func (p *parquetFile) prepareLeaf(f *field, need records.Need, column string) {
 		return
 	}
 	if f.isDuration && !need.TakesDuration() {
-		p.note("column %.40q holds durations, which farm reads as nanoseconds", column)
+		p.addNote("column %.40q holds durations, which farm reads as nanoseconds", column)
 	}
 	convert, noted := f.convert, false
 	// A plain number for a time.Duration counts nanoseconds, unless the user has named a unit or
 	// the file's unit is unreadable.
 	countsNanoseconds := need.LacksUnit() && !p.hasLostUnits
-	note := func(format string) {
+	noteOnce := func(format string) {
 		if !noted {
 			noted = true
-			p.note(format, column)
+			p.addNote(format, column)
 		}
 	}
 	f.convert = func(v parquet.Value) (records.Cell, error) {
@@ -178,31 +185,34 @@ func (p *parquetFile) prepareLeaf(f *field, need records.Need, column string) {
 		if c.Kind != records.BytesCell || err != nil {
 			return c, err
 		}
-		switch isText := utf8.ValidString(c.Text); {
-		case isText && (f.isKey || need.TakesText() || need.IsCommand() && !strings.Contains(c.Text, "\x00")):
+		isText := utf8.ValidString(c.Text)
+		switch {
+		case isText && (f.isKey || need.TakesText()):
+			c.Kind = records.TextCell
+		case isText && need.IsCommand() && !strings.Contains(c.Text, "\x00"): // no argument can hold NUL
 			c.Kind = records.TextCell
 		case need.TakesText():
 			return c, errNotText
 		case need.IsCommand(), f.isKey:
-			note("column %.40q holds bytes that are not text, and farm reads these values as base64")
+			noteOnce("column %.40q holds bytes that are not text, and farm reads these values as base64")
 		case isText && need.TakesAny():
-			note("column %.40q holds bytes, which farm reads as base64; a field of the type string gets them as text")
+			noteOnce("column %.40q holds bytes, which farm reads as base64; a field of the type string gets them as text")
 		}
 		return c, nil
 	}
 }
 
-// note adds a remark for the user, unless the file has it already.
-func (p *parquetFile) note(format string, args ...any) {
-	p.notes = withRemark(p.notes, fmt.Sprintf(format, args...))
+// addNote adds a remark for the user, unless the file has it already.
+func (p *parquetFile) addNote(format string, args ...any) {
+	p.notes = withNote(p.notes, fmt.Sprintf(format, args...))
 }
 
-// rule is like note for a remark that the other files of the same table have too.
-func (p *parquetFile) rule(format string, args ...any) {
-	p.rules = withRemark(p.rules, fmt.Sprintf(format, args...))
+// addTableNote is like addNote for a remark that the other files of the same table have too.
+func (p *parquetFile) addTableNote(format string, args ...any) {
+	p.tableNotes = withNote(p.tableNotes, fmt.Sprintf(format, args...))
 }
 
-func withRemark(remarks []string, text string) []string {
+func withNote(remarks []string, text string) []string {
 	if len(remarks) == maxParquetNotes || slices.Contains(remarks, text) {
 		return remarks
 	}

@@ -20,8 +20,10 @@ import (
 	"farm/internal/tables/records"
 )
 
-// The library allocates as much as the sizes in a file claim, so one wrong byte can exhaust the
-// memory. The functions in this file check these sizes first.
+// The library parquet-go allocates as much as the sizes in a file claim, so one wrong byte can
+// exhaust the memory. This file checks these sizes before the library sees them: checkFooter when a
+// file is opened, and pageChecker before each row group. The footer and the headers of pages are
+// encoded with Thrift.
 
 // Limits of a Parquet file that farm reads.
 const (
@@ -36,17 +38,26 @@ const (
 	maxSchemaDepth = 100
 )
 
+// A Parquet file begins with magic. It ends with the footer and a trailer, which has the length of
+// the footer and magic again.
+const (
+	magic             = "PAR1"
+	footerLengthBytes = 4
+	trailerBytes      = footerLengthBytes + 4
+	emptyFileBytes    = 4 + trailerBytes
+)
+
 // checkedThrift refuses lists and texts that are longer than the data that holds them.
 type checkedThrift struct {
 	thriftReader
 	size  int64
-	items int
+	items int // structures in the lists so far
 }
 
 // thriftReader has this name to avoid a clash with the method Reader.
 type thriftReader = thrift.Reader
 
-func (c *checkedThrift) left() int64 { return c.size - int64(c.BytesRead()) }
+func (c *checkedThrift) bytesLeft() int64 { return c.size - int64(c.BytesRead()) }
 
 func (c *checkedThrift) ReadList() (thrift.List, error) {
 	list, err := c.thriftReader.ReadList()
@@ -54,7 +65,7 @@ func (c *checkedThrift) ReadList() (thrift.List, error) {
 		c.items += int(list.Size)
 	}
 	switch {
-	case int64(list.Size) > c.left():
+	case int64(list.Size) > c.bytesLeft():
 		return list, io.ErrUnexpectedEOF
 	case c.items > maxFooterItems:
 		return list, fmt.Errorf("describes more than %d columns, row groups and pages: %w", maxFooterItems, records.ErrLimit)
@@ -64,7 +75,7 @@ func (c *checkedThrift) ReadList() (thrift.List, error) {
 
 func (c *checkedThrift) ReadBytes() ([]byte, error) {
 	n, err := c.ReadLength()
-	if err != nil || int64(n) > c.left() {
+	if err != nil || int64(n) > c.bytesLeft() {
 		return nil, cmp.Or(err, io.ErrUnexpectedEOF)
 	}
 	b := make([]byte, n)
@@ -86,20 +97,21 @@ func decodeThrift(r *bufio.Reader, size int64, v any) error {
 // checkFooter checks the end of a file, and returns the file in a form that the library accepts.
 func checkFooter(file *io.SectionReader) (*io.SectionReader, error) {
 	size := file.Size()
-	// A file begins with "PAR1", and ends with the footer, its length in 4 bytes, and "PAR1".
-	var end [8]byte
-	if _, err := file.ReadAt(end[:], size-8); size < 12 || err != nil && !errors.Is(err, io.EOF) || string(end[4:]) != "PAR1" {
+	var trailer [trailerBytes]byte
+	_, err := file.ReadAt(trailer[:], size-trailerBytes)
+	isUnreadable := err != nil && !errors.Is(err, io.EOF)
+	if size < emptyFileBytes || isUnreadable || string(trailer[footerLengthBytes:]) != magic {
 		return nil, errors.New("is not a Parquet file: it has another format or is encrypted, or it is not complete; --format names another format")
 	}
-	length := int64(binary.LittleEndian.Uint32(end[:]))
-	if length > size-12 {
+	length := int64(binary.LittleEndian.Uint32(trailer[:]))
+	if length > size-emptyFileBytes {
 		return nil, damaged(errors.New("the footer is larger than the file"))
 	}
 	if length > MaxFooterBytes {
 		return nil, fmt.Errorf("has a footer of %d bytes, and the limit is %d; write it with larger row groups: %w", length, MaxFooterBytes, records.ErrLimit)
 	}
 	var footer format.FileMetaData
-	err := decodeThrift(bufio.NewReader(io.NewSectionReader(file, size-8-length, length)), length, &footer)
+	err = decodeThrift(bufio.NewReader(io.NewSectionReader(file, size-trailerBytes-length, length)), length, &footer)
 	// The library demands a value for each key of the metadata, although the format does not.
 	if missing := new(thrift.MissingField); errors.As(err, &missing) {
 		footer = format.FileMetaData{}
@@ -113,29 +125,31 @@ func checkFooter(file *io.SectionReader) (*io.SectionReader, error) {
 
 // checkSizes checks the numbers of columns and rows in a footer.
 func checkSizes(footer *format.FileMetaData) error {
-	var open []int32 // for each group around an element, the number of its further children
+	// The schema lists its tree depth first. childrenLeft is a stack with an entry for each group
+	// around the current element.
+	var childrenLeft []int32
 	leaves := 0
-	for _, e := range footer.Schema {
-		for len(open) > 0 && open[len(open)-1] == 0 {
-			open = open[:len(open)-1]
+	for _, element := range footer.Schema {
+		for len(childrenLeft) > 0 && childrenLeft[len(childrenLeft)-1] == 0 {
+			childrenLeft = childrenLeft[:len(childrenLeft)-1]
 		}
-		if len(open) > 0 {
-			open[len(open)-1]--
+		if len(childrenLeft) > 0 {
+			childrenLeft[len(childrenLeft)-1]--
 		}
-		if e.NumChildren.V > 0 {
-			open = append(open, e.NumChildren.V)
+		if element.NumChildren.V > 0 {
+			childrenLeft = append(childrenLeft, element.NumChildren.V)
 		} else {
 			leaves++
 		}
-		// farm can add one column with whole records
-		if len(open) > maxSchemaDepth || leaves > records.MaxColumns+1 {
+		// farm can add one column with whole records.
+		if len(childrenLeft) > maxSchemaDepth || leaves > records.MaxColumns+1 {
 			return fmt.Errorf("has more than %d columns, or more than %d levels of nested columns: %w", records.MaxColumns, maxSchemaDepth, records.ErrLimit)
 		}
 	}
 	var rows int64
-	for _, g := range footer.RowGroups {
-		rows += g.NumRows
-		if len(g.Columns) != leaves || g.NumRows < 0 {
+	for _, group := range footer.RowGroups {
+		rows += group.NumRows
+		if len(group.Columns) != leaves || group.NumRows < 0 {
 			return damaged(errors.New("a row group does not fit the columns"))
 		}
 	}
@@ -149,20 +163,21 @@ func checkSizes(footer *format.FileMetaData) error {
 type pageChecker struct {
 	file             io.ReaderAt
 	size             int64
-	left             int64 // memory for the further columns of the row group
+	memoryLeft       int64 // memory for the further columns of the row group
 	packed, unpacked bytes.Buffer
 }
 
-// checkChunk returns an error if a page in a column of a row group is not what its header claims,
-// or if the pages need too much memory. It returns the file from which the library can read them,
-// and adapts the chunk to it.
+// checkChunk checks a chunk, which is one column of a row group. It returns an error if a page is
+// not what its header claims, or if the pages need too much memory. Otherwise it returns a patched
+// view of the file from which the library can read the pages, and adapts the chunk's size to that
+// view.
 func (p *pageChecker) checkChunk(chunk *format.ColumnChunk) (io.ReaderAt, error) {
 	if chunk.FilePath != "" {
 		return nil, fmt.Errorf("only describes other files, such as %.80q; name these instead", chunk.FilePath)
 	}
 	patched := &patchedFile{file: p.file}
-	need, err := p.checkColumn(&chunk.MetaData, patched)
-	p.left -= need
+	memory, err := p.checkColumn(&chunk.MetaData, patched)
+	p.memoryLeft -= memory
 	chunk.MetaData.TotalCompressedSize += patched.growth
 	return patched, err
 }
@@ -173,13 +188,14 @@ const patchBytes = 128
 // valueBytes is about the memory that a decoded value needs besides its content.
 const valueBytes = 8
 
-// checkColumn checks the pages of one column of a row group, and returns the memory that they need.
-func (p *pageChecker) checkColumn(c *format.ColumnMetaData, patched *patchedFile) (int64, error) {
-	unpack := unpackers[c.Codec]
-	if unpack == nil {
-		return 0, fmt.Errorf("has the compression %s; write it with snappy, zstd, gzip, brotli or lz4_raw", c.Codec)
+// checkColumn checks the pages of a chunk, and adds to patched the headers that the library would
+// refuse. It returns the memory for the dictionary, the largest page and these headers.
+func (p *pageChecker) checkColumn(column *format.ColumnMetaData, patched *patchedFile) (int64, error) {
+	measure := sizeMeasurers[column.Codec]
+	if measure == nil {
+		return 0, fmt.Errorf("has the compression %s; write it with snappy, zstd, gzip, brotli or lz4_raw", column.Codec)
 	}
-	start, size := cmp.Or(c.DictionaryPageOffset, c.DataPageOffset), c.TotalCompressedSize
+	start, size := cmp.Or(column.DictionaryPageOffset, column.DataPageOffset), column.TotalCompressedSize
 	if start < 0 || size < 0 || size > p.size-start {
 		return 0, damaged(errors.New("a column is outside the file"))
 	}
@@ -189,60 +205,64 @@ func (p *pageChecker) checkColumn(c *format.ColumnMetaData, patched *patchedFile
 		at, _ := section.Seek(0, io.SeekCurrent) // this cannot fail
 		return start + at - int64(r.Buffered())
 	}
-	var dictionary, largest, patches int64
+	var dictionaryMemory, pageMemory, patchMemory int64
 	for {
 		if _, err := r.Peek(1); errors.Is(err, io.EOF) {
-			return dictionary + largest + patches, nil
+			return dictionaryMemory + pageMemory + patchMemory, nil
 		}
-		var h format.PageHeader
+		var page format.PageHeader
 		headerStart := position()
-		if err := decodeThrift(r, min(size, MaxFooterBytes), &h); err != nil {
+		if err := decodeThrift(r, min(size, MaxFooterBytes), &page); err != nil {
 			return 0, damaged(err)
 		}
-		headerLength, v2 := position()-headerStart, h.DataPageHeaderV2.V
-		need := int64(max(h.UncompressedPageSize, h.CompressedPageSize)) +
-			valueBytes*int64(max(h.DataPageHeader.V.NumValues, v2.NumValues, h.DictionaryPageHeader.V.NumValues))
-		if h.Type == format.DictionaryPage {
-			dictionary = max(dictionary, need)
+		headerLength := position() - headerStart
+		v2 := page.DataPageHeaderV2.V // zero for other kinds of pages
+		memory := int64(max(page.UncompressedPageSize, page.CompressedPageSize)) +
+			valueBytes*int64(max(page.DataPageHeader.V.NumValues, v2.NumValues, page.DictionaryPageHeader.V.NumValues))
+		if page.Type == format.DictionaryPage {
+			dictionaryMemory = max(dictionaryMemory, memory)
 		} else {
-			largest = max(largest, need)
+			pageMemory = max(pageMemory, memory)
 		}
-		if dictionary+largest+patches > p.left {
+		if dictionaryMemory+pageMemory+patchMemory > p.memoryLeft {
 			return 0, fmt.Errorf("needs more than %d bytes for one page of each column; write it with smaller pages or row groups: %w", MaxPageBytes, records.ErrLimit)
 		}
 		p.packed.Reset()
-		if _, err := io.CopyN(&p.packed, r, int64(h.CompressedPageSize)); err != nil {
+		if _, err := io.CopyN(&p.packed, r, int64(page.CompressedPageSize)); err != nil {
 			return 0, damaged(err)
 		}
-		levels := int(v2.DefinitionLevelsByteLength) + int(v2.RepetitionLevelsByteLength) // they are never compressed
-		if levels < 0 || levels > p.packed.Len() || levels > int(h.UncompressedPageSize) {
+		// A page of version 2 begins with its definition and repetition levels, which are never
+		// compressed.
+		levelBytes := int(v2.DefinitionLevelsByteLength) + int(v2.RepetitionLevelsByteLength)
+		if levelBytes < 0 || levelBytes > p.packed.Len() || levelBytes > int(page.UncompressedPageSize) {
 			return 0, damaged(errors.New("a page has wrong sizes"))
 		}
 		if v2.IsCompressed.Valid && !v2.IsCompressed.V {
 			continue
 		}
-		// The page has only levels and no values. The library refuses it unless it is marked as not
-		// compressed.
-		if h.Type == format.DataPageV2 && levels == p.packed.Len() {
-			header, err := uncompressedHeader(h)
+		// The library refuses a page without values unless it is marked as not compressed.
+		hasOnlyLevels := levelBytes == p.packed.Len()
+		if hasOnlyLevels && page.Type == format.DataPageV2 {
+			header, err := uncompressedHeader(page)
 			if err != nil {
 				return 0, err
 			}
 			patched.replace(headerStart, headerLength, header)
-			patches += patchBytes
+			patchMemory += patchBytes
 		}
-		if levels == p.packed.Len() {
+		if hasOnlyLevels {
 			continue
 		}
-		claimed := int(h.UncompressedPageSize) - levels
-		if n, err := unpack(p, p.packed.Bytes()[levels:], claimed); err != nil || n != claimed {
+		claimed := int(page.UncompressedPageSize) - levelBytes
+		if n, err := measure(p, p.packed.Bytes()[levelBytes:], claimed); err != nil || n != claimed {
 			return 0, damaged(errors.Join(errors.New("a page does not have the size that it claims"), err))
 		}
 	}
 }
 
-// unpackers return the unpacked size of a page. They give up soon after the size that it claims.
-var unpackers = map[format.CompressionCodec]func(p *pageChecker, page []byte, claimed int) (int, error){
+// sizeMeasurers return the unpacked size of a page. They give up soon after the size that it
+// claims.
+var sizeMeasurers = map[format.CompressionCodec]func(p *pageChecker, page []byte, claimed int) (int, error){
 	format.Uncompressed: func(_ *pageChecker, page []byte, _ int) (int, error) { return len(page), nil },
 	format.Snappy:       func(_ *pageChecker, page []byte, _ int) (int, error) { return snappy.DecodedLen(page) },
 	format.Lz4Raw: func(p *pageChecker, page []byte, claimed int) (int, error) {
@@ -254,10 +274,10 @@ var unpackers = map[format.CompressionCodec]func(p *pageChecker, page []byte, cl
 		if err != nil {
 			return 0, err
 		}
-		return count(r, claimed)
+		return countBytes(r, claimed)
 	},
 	format.Brotli: func(_ *pageChecker, page []byte, claimed int) (int, error) {
-		return count(brotli.NewReader(bytes.NewReader(page)), claimed)
+		return countBytes(brotli.NewReader(bytes.NewReader(page)), claimed)
 	},
 	format.Zstd: func(_ *pageChecker, page []byte, claimed int) (int, error) {
 		r, err := zstd.NewReader(bytes.NewReader(page), zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxWindow(MaxPageBytes/8))
@@ -265,12 +285,12 @@ var unpackers = map[format.CompressionCodec]func(p *pageChecker, page []byte, cl
 			return 0, err
 		}
 		defer r.Close()
-		return count(r, claimed)
+		return countBytes(r, claimed)
 	},
 }
 
-// count returns the number of bytes in r, or limit+1 if there are more.
-func count(r io.Reader, limit int) (int, error) {
+// countBytes returns the number of bytes in r, or limit+1 if there are more.
+func countBytes(r io.Reader, limit int) (int, error) {
 	n, err := io.Copy(io.Discard, io.LimitReader(r, int64(limit)+1))
 	return int(n), err
 }

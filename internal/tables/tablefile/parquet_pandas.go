@@ -14,6 +14,9 @@ import (
 	"farm/internal/tables/records"
 )
 
+// This file applies the metadata that pandas adds to a Parquet file: zones, durations, periods and
+// the index, which holds the labels of the rows.
+
 // pandasFrame is what pandas records about a table in the metadata of a file.
 type pandasFrame struct {
 	Indexes []json.RawMessage `json:"index_columns"` // the name of a column, or the description of a range
@@ -32,7 +35,7 @@ type pandasColumn struct {
 func (p *parquetFile) readPandas() *pandasFrame {
 	frame := &pandasFrame{byName: map[string]pandasColumn{}}
 	if text, _ := p.file.Lookup("pandas"); text != "" && json.Unmarshal([]byte(text), frame) != nil {
-		p.note("has metadata of pandas that farm cannot read, so it reads only the stored columns")
+		p.addNote("has metadata of pandas that farm cannot read, so it reads only the stored columns")
 	}
 	for _, c := range frame.Columns {
 		frame.byName[c.FieldName] = c
@@ -68,7 +71,10 @@ func (frame *pandasFrame) addRangeIndex(p *parquetFile, row records.Need) {
 		Kind, Name        string
 		Start, Stop, Step int64
 	}
-	if len(frame.Indexes) != 1 || json.Unmarshal(frame.Indexes[0], &index) != nil || index.Kind != "range" || index.Name == "" || index.Step == 0 {
+	if len(frame.Indexes) != 1 || json.Unmarshal(frame.Indexes[0], &index) != nil {
+		return
+	}
+	if index.Kind != "range" || index.Name == "" || index.Step == 0 {
 		return
 	}
 	length := (index.Stop - index.Start) / index.Step
@@ -76,11 +82,11 @@ func (frame *pandasFrame) addRangeIndex(p *parquetFile, row records.Need) {
 		length++
 	}
 	if length == p.rows {
-		p.addComputed(index.Name, "the index of pandas", row, func(number int) records.Cell {
-			return numberCell(strconv.FormatInt(index.Start+int64(number-1)*index.Step, 10))
+		p.addComputed(index.Name, "the index of pandas", row, func(rowNumber int) records.Cell {
+			return numberCell(strconv.FormatInt(index.Start+int64(rowNumber-1)*index.Step, 10))
 		})
 	} else if p.rows > 0 && row.Welcomes(index.Name) && !row.IsCommand() {
-		p.note("lacks the values of its index %.40q, because it is a part of a larger table; write it with index=True", index.Name)
+		p.addNote("lacks the values of its index %.40q, because it is a part of a larger table; write it with index=True", index.Name)
 	}
 }
 
@@ -94,6 +100,7 @@ var shortPeriods = map[string]time.Duration{
 // 1970. frequency is a text such as M or W-SUN.
 func (f *field) readAsPeriod(frequency string) {
 	unit, end, _ := strings.Cut(strings.TrimLeft(frequency, "0123456789"), "-")
+	// A frequency of weeks names their last day. weekday is -1 for any other frequency.
 	weekday := int64(slices.Index([]string{"SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"}, end))
 	day := func(n int64) string { return time.Unix(n*secondsOfDay, 0).UTC().Format(dateLayout) }
 	f.convert = func(v parquet.Value) (records.Cell, error) {
@@ -106,7 +113,8 @@ func (f *field) readAsPeriod(frequency string) {
 		case unit == "M":
 			return records.Cell{Text: time.Date(1970, time.Month(1+n), 1, 0, 0, 0, 0, time.UTC).Format("2006-01")}, nil
 		case unit == "W" && weekday >= 0:
-			// last is the final day of the week, counted from Thursday, 1 January 1970.
+			// last is the final day of the week, counted from 1 January 1970, which was 4 days
+			// after a Sunday.
 			last := 7*n - 4 + weekday
 			return records.Cell{Text: day(last-6) + "/" + day(last)}, nil
 		case unit == "D":

@@ -20,14 +20,14 @@ const MaxEmptyParts = 50_000_000
 // column.
 type partColumns struct {
 	records.Spreading
-	elem   *records.Schema
+	elem   *records.Schema // the type of each part
 	names  []string
 	index  map[string]int // position in names, for the keys of maps
 	filled int            // number of cells with a value
 }
 
-// position returns the position in names for the part at index i of a value. It adds a column if
-// necessary.
+// position returns the position in names for a part of raw: element i of a list, or a key of a map.
+// It adds a column if necessary.
 func (p *partColumns) position(raw json.RawMessage, key string, i int) int {
 	if raw[0] == '[' {
 		if i == len(p.names) {
@@ -83,27 +83,27 @@ func (p *partColumns) fields(taken map[string]bool, changes *Changes) (fields []
 	return fields
 }
 
-// leavesOf returns the number of leaves in a column with a schema.
-func leavesOf(s *records.Schema) int {
+// leafCount returns the number of physical columns (leaves) into which Parquet splits a type.
+func leafCount(s *records.Schema) int {
 	return len(newShredder([]records.SchemaField{{Schema: s}}, nil).leaves)
 }
 
 // limitParts gives up the columns for parts if the file would exceed a limit with them.
 func (p *parquetPlan) limitParts(t *records.Table, changes *Changes) {
-	width, empty := 0, 0
+	width, emptyCells := 0, 0
 	for i := range p.columns {
 		c := &p.columns[i]
-		width += leavesOf(c.schema())
+		width += leafCount(c.schema())
 		if c.parts != nil {
-			leaves := leavesOf(c.parts.elem)
+			leaves := leafCount(c.parts.elem)
 			width += leaves * len(c.parts.names)
-			empty += leaves * (t.Len()*len(c.parts.names) - c.parts.filled)
+			emptyCells += leaves * (t.Len()*len(c.parts.names) - c.parts.filled)
 		}
 	}
-	// Estimate the row groups from above. WriteParquet counts the bytes of a record plus one for
-	// each value, and a value takes at least two bytes of the record.
+	// This is an upper bound of the row groups. WriteParquet counts the bytes of a record plus one
+	// for each value, and a value takes at least two bytes of the record.
 	groups := 1 + (2*p.recordBytes+t.Len()*width)/rowGroupBytes
-	if width <= records.MaxColumns && empty <= MaxEmptyParts && groups*width <= maxChunks {
+	if width <= records.MaxColumns && emptyCells <= MaxEmptyParts && groups*width <= maxChunks {
 		return
 	}
 	for i, name := range t.Columns() {
@@ -114,10 +114,10 @@ func (p *parquetPlan) limitParts(t *records.Table, changes *Changes) {
 	}
 }
 
-// makeWhole completes the plan for a table whose records are just lists or maps. Readers are to
-// take each record from the last column, which holds it as a whole, and not from the columns of its
-// parts.
-func (p *parquetPlan) makeWhole(columns []records.SchemaField, changes *Changes) {
+// planWholeColumn completes the plan for a table whose records are just lists or maps. Readers are
+// to take each record from the last column, which holds it as a whole, and not from the columns of
+// its parts.
+func (p *parquetPlan) planWholeColumn(columns []records.SchemaField, changes *Changes) {
 	whole, parts := &columns[len(columns)-1], p.columns[0].parts
 	name := whole.Name
 	for slices.Contains(parts.names, whole.Name) {

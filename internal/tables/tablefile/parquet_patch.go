@@ -11,21 +11,21 @@ import (
 	"github.com/parquet-go/parquet-go/format"
 )
 
-// The library refuses two things that the format allows: a key without a value in the metadata, and
-// a compressed page without values. So the reader gives the library a patched view of the file,
-// which states the same in an accepted form.
+// The library parquet-go refuses two things that the format allows: a key without a value in the
+// metadata, and a compressed page without values. So the reader gives the library a patched view of
+// the file, which states the same in an accepted form.
 
 // patchedFile is a file in which parts are replaced.
 type patchedFile struct {
 	file    io.ReaderAt
 	patches []patch // in their order
-	growth  int64   // of the file by all patches
+	growth  int64   // bytes that all patches add to the file; can be negative
 }
 
 type patch struct {
 	at     int64 // position in the patched file
 	data   []byte
-	growth int64 // of the file by this patch and the earlier ones
+	growth int64 // bytes that this patch and the earlier ones add
 }
 
 func (p patch) end() int64 { return p.at + int64(len(p.data)) }
@@ -35,7 +35,7 @@ func (p patch) end() int64 { return p.at + int64(len(p.data)) }
 func (f *patchedFile) replace(at, length int64, data []byte) {
 	at += f.growth
 	f.growth += int64(len(data)) - length
-	f.patches = append(f.patches, patch{at, data, f.growth})
+	f.patches = append(f.patches, patch{at: at, data: data, growth: f.growth})
 }
 
 // ReadAt implements io.ReaderAt.
@@ -47,6 +47,7 @@ func (f *patchedFile) ReadAt(b []byte, at int64) (done int, err error) {
 		if next < len(f.patches) && f.patches[next].at <= at {
 			n = copy(rest, f.patches[next].data[at-f.patches[next].at:])
 		} else {
+			// Read the original file, up to the next patch.
 			from := at
 			if next > 0 {
 				from -= f.patches[next-1].growth
@@ -56,12 +57,14 @@ func (f *patchedFile) ReadAt(b []byte, at int64) (done int, err error) {
 			}
 			n, err = f.file.ReadAt(rest, from)
 		}
-		done, at = done+n, at+int64(n)
+		done += n
+		at += int64(n)
 	}
 	return done, err
 }
 
-// leanFooter has those parts of a footer that the reader needs.
+// leanFooter has those parts of a format.FileMetaData that the reader needs. Unlike that type, it
+// accepts a key without a value.
 type leanFooter struct {
 	Version   int32                  `thrift:"1,required"`
 	Schema    []format.SchemaElement `thrift:"2,required"`
@@ -103,8 +106,7 @@ type leanColumn struct {
 // decodeLeanFooter decodes a footer whose metadata has keys without a value. It returns the file
 // with a footer in which they have an empty one. length is the size of the footer.
 func decodeLeanFooter(file *io.SectionReader, length int64, footer *format.FileMetaData) (*io.SectionReader, error) {
-	// The footer's length and "PAR1" follow the footer, with 4 bytes each.
-	start := file.Size() - 8 - length
+	start := file.Size() - trailerBytes - length
 	var lean leanFooter
 	if err := decodeThrift(bufio.NewReader(io.NewSectionReader(file, start, length)), length, &lean); err != nil {
 		return nil, err
@@ -120,7 +122,7 @@ func decodeLeanFooter(file *io.SectionReader, length int64, footer *format.FileM
 		return nil, err
 	}
 	patched := &patchedFile{file: file}
-	patched.replace(start, length+4, binary.LittleEndian.AppendUint32(data, uint32(len(data))))
+	patched.replace(start, length+footerLengthBytes, binary.LittleEndian.AppendUint32(data, uint32(len(data))))
 	return io.NewSectionReader(patched, 0, file.Size()+patched.growth), nil
 }
 

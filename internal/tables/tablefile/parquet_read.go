@@ -15,31 +15,39 @@ import (
 	"farm/internal/tables/records"
 )
 
+// This file reads the rows of a Parquet file. Parquet stores a column of values for each leaf of
+// its schema. A tree of fields mirrors that schema, and a cursor reads the values of each leaf.
+// parquetFile.Next takes one row from all cursors, and assembles lists, maps and structs as JSON.
+//
+// Two levels beside each value keep that structure. The definition level counts the optional and
+// repeated fields on the path to the leaf that are present. The repetition level is the depth of
+// the list that the value continues, and 0 at the beginning of a row.
+
 // parquetFile is a records.Source of the rows of a Parquet file. It holds one page of each column
 // that the work needs.
 type parquetFile struct {
 	file         *parquet.File
 	checker      pageChecker
-	maxRecord    int
+	maxRecord    int       // largest size of a row, in bytes
 	fields       []*field  // the columns of the table
 	cursors      []*cursor // the columns of the file, which splits lists and structs
-	names        []string
+	names        []string  // of fields, without the extra column plan.Whole
 	rows         int64
 	hasLostUnits bool // the metadata that would give durations their units cannot be read
 	notes        []string
-	rules        []string // remarks that the other files of the same table have too
+	tableNotes   []string // remarks that the other files of the same table have too
 
-	hasUnnamed bool // columns were dropped because the command does not name them
+	hasDroppedColumns bool // columns were dropped because the command does not name them
 
-	plan    *plan // nil unless farm wrote the file
-	header  *header
-	omitted []bool // by column: null means that the record lacks the key
+	plan    *plan   // nil unless farm wrote the file
+	header  *header // nil without a plan
+	omitted []bool  // by column: null means that the record lacks the key
 
-	group  int   // index of the next row group
-	left   int64 // rows of the current group that Next has not returned
-	number int   // of the latest row
-	size   int   // bytes of the finished cells of that row
-	record json.RawMessage
+	nextGroupIndex int   // among the row groups
+	rowsLeft       int64 // rows of the current group that Next has not returned
+	rowNumber      int   // of the latest row, from 1
+	rowBytes       int   // bytes of the finished cells of that row
+	record         json.RawMessage
 }
 
 // OpenParquet opens a Parquet file.
@@ -48,14 +56,14 @@ func OpenParquet(file io.ReaderAt, size int64, o records.SourceOptions) (records
 	if err != nil {
 		return nil, err
 	}
-	if !p.hasUnnamed {
+	if !p.hasDroppedColumns {
 		return p, nil
 	}
-	// "farm job results --with-inputs" shows the whole rows of a command, so they stay whole if
-	// that is possible.
+	// A command names only some columns, but "farm job results --with-inputs" shows whole rows. So
+	// the rows keep all columns, unless a trial run fails to read them.
 	o.Need = o.Need.WholeRow()
 	if err := readThrough(file, size, o); err != nil {
-		p.note("the inputs have only the columns that the command names, because with the others the file %v", err)
+		p.addNote("the inputs have only the columns that the command names, because with the others the file %v", err)
 		return p, nil
 	}
 	whole, err := openParquet(file, size, o)
@@ -83,6 +91,7 @@ func readThrough(file io.ReaderAt, size int64, o records.SourceOptions) error {
 	}
 }
 
+// openParquet reads the footer and the metadata, and chooses the columns. It reads no row.
 func openParquet(file io.ReaderAt, size int64, o records.SourceOptions) (_ *parquetFile, err error) {
 	defer recoverDamage(&err)
 	checked, err := checkFooter(io.NewSectionReader(file, 0, size))
@@ -96,7 +105,8 @@ func openParquet(file io.ReaderAt, size int64, o records.SourceOptions) (_ *parq
 	p := &parquetFile{file: f, checker: pageChecker{file: file, size: size}, maxRecord: o.MaxRecord}
 	elements := []format.SchemaElement(f.Metadata().Schema[1:]) // without the root
 	for _, c := range f.Root().Columns() {
-		p.fields, p.names = append(p.fields, p.newField(c, &elements)), append(p.names, c.Name())
+		p.fields = append(p.fields, p.newField(c, &elements))
+		p.names = append(p.names, c.Name())
 	}
 	if len(p.fields) == 0 {
 		return nil, errors.New("has no columns")
@@ -109,7 +119,7 @@ func openParquet(file io.ReaderAt, size int64, o records.SourceOptions) (_ *parq
 		frame.applyTypes(p)
 	}
 	p.readPlan()
-	if p.names != nil {
+	if p.names != nil { // nil for an empty table that farm wrote
 		p.chooseColumns(o, frame)
 	}
 	if p.plan != nil {
@@ -131,9 +141,13 @@ func (p *parquetFile) readPlan() {
 	if !strings.HasPrefix(p.file.Metadata().CreatedBy, creator+" ") {
 		return
 	}
-	note, _ := p.file.Lookup(planKey)
+	text, _ := p.file.Lookup(planKey)
 	var plan plan
-	if json.Unmarshal([]byte(note), &plan) != nil || plan.Whole != "" && (len(p.names) < 2 || plan.Whole != p.names[len(p.names)-1]) {
+	if json.Unmarshal([]byte(text), &plan) != nil {
+		return
+	}
+	// The column with whole records must be the last one, and not the only one.
+	if plan.Whole != "" && (len(p.names) < 2 || plan.Whole != p.names[len(p.names)-1]) {
 		return
 	}
 	// An empty table has no real columns: farm wrote one only because the format needs it.
@@ -167,7 +181,7 @@ func (p *parquetFile) Layout() string { return "Parquet" }
 func (p *parquetFile) Notes() []string { return p.notes }
 
 // Rules returns the remarks that other files of the same table have too.
-func (p *parquetFile) Rules() []string { return p.rules }
+func (p *parquetFile) Rules() []string { return p.tableNotes }
 
 // Record returns the record that farm wrote into the latest row, or nil.
 func (p *parquetFile) Record() json.RawMessage { return p.record }
@@ -183,50 +197,60 @@ func (p *parquetFile) Close() (err error) {
 // Next returns the next row.
 func (p *parquetFile) Next() (cells []records.Cell, number int, err error) {
 	defer recoverDamage(&err)
-	for p.left == 0 {
+	for p.rowsLeft == 0 {
 		if err := p.nextGroup(); err != nil {
 			return nil, 0, err
 		}
 	}
-	p.left, p.number, p.size = p.left-1, p.number+1, 0
+	p.rowsLeft--
+	p.rowNumber++
+	p.rowBytes = 0
 	cells = make([]records.Cell, len(p.fields))
 	for i, f := range p.fields {
 		// An extra last column repeats the whole record, so it gets a size limit of its own.
 		if i == len(p.names) {
-			p.size = 0
+			p.rowBytes = 0
 		}
-		if cells[i], err = p.cell(f); err != nil {
+		if cells[i], err = p.readCell(f); err != nil {
 			return nil, 0, err
 		}
-		p.size += len(cells[i].Text)
-		if p.size > p.maxRecord {
+		p.rowBytes += len(cells[i].Text)
+		if p.rowBytes > p.maxRecord {
 			return nil, 0, p.tooLong()
 		}
 	}
+	if err := p.checkRowEnd(); err != nil {
+		return nil, 0, err
+	}
+	if p.plan != nil {
+		p.record = p.recordOf(cells)
+	}
+	return cells[:len(p.names)], p.rowNumber, nil
+}
+
+// checkRowEnd returns an error unless each cursor is at the beginning of a row, or at its end after
+// the last row of the group.
+func (p *parquetFile) checkRowEnd() error {
 	for _, c := range p.cursors {
 		if !c.used {
 			continue
 		}
 		v, more, err := c.peek()
 		if err != nil {
-			return nil, 0, err
+			return err
 		}
-		// Each column must now be at the beginning of a row, or at its end after the last row.
-		if more != (p.left > 0) || v.RepetitionLevel() > 0 {
-			return nil, 0, damaged(fmt.Errorf("the columns have different lengths at row %d", p.number))
+		if more != (p.rowsLeft > 0) || v.RepetitionLevel() > 0 {
+			return damaged(fmt.Errorf("the columns have different lengths at row %d", p.rowNumber))
 		}
 	}
-	if p.plan != nil {
-		p.record = p.recordOf(cells)
-	}
-	return cells[:len(p.names)], p.number, nil
+	return nil
 }
 
 func (p *parquetFile) tooLong() error {
-	return fmt.Errorf("has more than %d bytes in row %d: %w", p.maxRecord, p.number, records.ErrLimit)
+	return fmt.Errorf("has more than %d bytes in row %d: %w", p.maxRecord, p.rowNumber, records.ErrLimit)
 }
 
-// recordOf applies the plan to a row.
+// recordOf restores the record that farm wrote into a row, as the plan describes.
 func (p *parquetFile) recordOf(cells []records.Cell) json.RawMessage {
 	if last := cells[len(cells)-1]; p.plan.Whole != "" && last != null {
 		return appendJSON(nil, last)
@@ -234,7 +258,7 @@ func (p *parquetFile) recordOf(cells []records.Cell) json.RawMessage {
 	cells = cells[:len(p.names)]
 	hasValue := false
 	for i, c := range cells {
-		hasValue = hasValue || c != null && p.fields[i].computed == nil
+		hasValue = hasValue || (c != null && p.fields[i].computed == nil)
 	}
 	if p.plan.Nulls && !hasValue {
 		return json.RawMessage("null")
@@ -247,26 +271,26 @@ func (p *parquetFile) nextGroup() error {
 	if err := p.Close(); err != nil {
 		return err
 	}
-	if p.group == len(p.file.RowGroups()) {
+	if p.nextGroupIndex == len(p.file.RowGroups()) {
 		return io.EOF
 	}
-	group, about := p.file.RowGroups()[p.group], &p.file.Metadata().RowGroups[p.group]
-	p.group++
-	if about.NumRows == 0 {
+	group, metadata := p.file.RowGroups()[p.nextGroupIndex], &p.file.Metadata().RowGroups[p.nextGroupIndex]
+	p.nextGroupIndex++
+	if metadata.NumRows == 0 {
 		return nil
 	}
-	p.checker.left = MaxPageBytes
+	p.checker.memoryLeft = MaxPageBytes
 	for i, chunk := range group.ColumnChunks() {
 		if !p.cursors[i].used {
 			continue
 		}
-		pages, err := p.checker.checkChunk(&about.Columns[i])
+		pages, err := p.checker.checkChunk(&metadata.Columns[i])
 		if err != nil {
 			return err
 		}
 		p.cursors[i].pages = chunk.(*parquet.FileColumnChunk).PagesFrom(pages)
 	}
-	p.left = about.NumRows
+	p.rowsLeft = metadata.NumRows
 	return nil
 }
 
@@ -307,7 +331,7 @@ func (c *cursor) peek() (v parquet.Value, more bool, err error) {
 	return c.unread[0], true, nil
 }
 
-// take returns the next value and passes it.
+// take returns the next value and advances the cursor.
 func (c *cursor) take() (parquet.Value, error) {
 	v, more, err := c.peek()
 	if err != nil {
@@ -332,14 +356,14 @@ func (c *cursor) close() error {
 
 // field is a column, or a part of a nested one.
 type field struct {
-	name     string
-	column   *parquet.Column // nil if the file does not store the field
-	key      []byte          // its name in JSON, with a colon
-	children []*field
-	cursors  []*cursor                                 // of the values below it
-	convert  func(parquet.Value) (records.Cell, error) // nil if it has children
-	wrapper  bool                                      // the group of a list or map, which stands for its only child
-	entry    bool                                      // it is repeated, and its children are the key and value of a map
+	name       string
+	column     *parquet.Column // nil if the file does not store the field
+	jsonKey    []byte          // its name in JSON, with a colon
+	children   []*field
+	cursors    []*cursor                                 // of the values below it
+	convert    func(parquet.Value) (records.Cell, error) // nil if it has children
+	isWrapper  bool                                      // the group of a list or map, which stands for its only child
+	isMapEntry bool                                      // it is repeated, and its children are the key and value of a map
 
 	logical    format.LogicalTypeValue    // nil if it has children, or only a stored type
 	computed   func(row int) records.Cell // if set, it gives the values instead of the file
@@ -347,54 +371,69 @@ type field struct {
 	isKey      bool // of a map
 }
 
-// newField describes a column. elements begins with its part of the schema, which newField removes.
-func (p *parquetFile) newField(c *parquet.Column, elements *[]format.SchemaElement) *field {
-	e := &(*elements)[0]
+func (f *field) isLeaf() bool { return f.convert != nil }
+
+// newField returns the tree of fields for a column, and adds a cursor for each leaf. elements lists
+// the rest of the schema depth first, and newField removes the elements of the column from it.
+func (p *parquetFile) newField(column *parquet.Column, elements *[]format.SchemaElement) *field {
+	element := &(*elements)[0]
 	*elements = (*elements)[1:]
-	f := &field{name: c.Name(), column: c, key: append(appendString(nil, c.Name()), ':')}
+	f := &field{name: column.Name(), column: column, jsonKey: append(appendString(nil, column.Name()), ':')}
 	first := len(p.cursors)
-	if c.Leaf() {
-		f.logical = logicalType(c, e)
-		f.convert, p.cursors = converter(f.logical), append(p.cursors, &cursor{})
+	if column.Leaf() {
+		f.logical = logicalType(column, element)
+		f.convert = converter(f.logical)
+		if element.ConvertedType.Valid && element.ConvertedType.V == deprecated.Interval {
+			f.convert, f.isDuration = intervalOf, true
+		}
+		p.cursors = append(p.cursors, &cursor{})
 	}
-	if c.Leaf() && e.ConvertedType.Valid && e.ConvertedType.V == deprecated.Interval {
-		f.convert, f.isDuration = intervalOf, true
-	}
-	for _, child := range c.Columns() {
+	for _, child := range column.Columns() {
 		f.children = append(f.children, p.newField(child, elements))
 	}
 	f.cursors = slices.Clone(p.cursors[first:])
-	if len(f.children) != 1 || !f.children[0].column.Repeated() {
-		return f
-	}
-	_, isList := e.LogicalType.Value.(*format.ListType)
-	_, isMap := e.LogicalType.Value.(*format.MapType)
-	switch item, old := f.children[0], e.ConvertedType; {
-	case isList || old.Valid && old.V == deprecated.List:
-		// A list is usually a group around a repeated group around the element. In old files the
-		// repeated field is the element itself, which the format recognizes by the signs below.
-		name := item.column.Name()
-		f.wrapper = true
-		item.wrapper = item.wrapper || len(item.children) == 1 && !item.children[0].column.Repeated() && name != "array" && name != c.Name()+"_tuple"
-	case isMap || old.Valid && (old.V == deprecated.Map || old.V == deprecated.MapKeyValue):
-		f.wrapper, item.entry = true, len(item.children) == 2
+	if len(f.children) == 1 && f.children[0].column.Repeated() {
+		f.markListOrMap(element)
 	}
 	return f
 }
 
-// cell reads the value of a field in the current row.
-func (p *parquetFile) cell(f *field) (records.Cell, error) {
-	if f.computed != nil {
-		return f.computed(p.number), nil
+// markListOrMap sets isWrapper and isMapEntry in a group and its only child, which is repeated, if
+// the schema calls the group a list or map.
+func (f *field) markListOrMap(element *format.SchemaElement) {
+	item := f.children[0]
+	_, isList := element.LogicalType.Value.(*format.ListType)
+	_, isMap := element.LogicalType.Value.(*format.MapType)
+	old := element.ConvertedType // old files have it instead of a logical type
+	switch {
+	case isList, old.Valid && old.V == deprecated.List:
+		f.isWrapper = true
+		// A list is usually a group around a repeated group around the element. In old files the
+		// repeated field is the element itself, which the format recognizes by its shape or name.
+		hasOnePlainChild := len(item.children) == 1 && !item.children[0].column.Repeated()
+		hasOldName := item.name == "array" || item.name == f.name+"_tuple"
+		if hasOnePlainChild && !hasOldName {
+			item.isWrapper = true
+		}
+	case isMap, old.Valid && (old.V == deprecated.Map || old.V == deprecated.MapKeyValue):
+		f.isWrapper = true
+		item.isMapEntry = len(item.children) == 2
 	}
-	if f.convert != nil && !f.column.Repeated() {
-		return p.leaf(f)
+}
+
+// readCell reads the value of a field in the current row.
+func (p *parquetFile) readCell(f *field) (records.Cell, error) {
+	if f.computed != nil {
+		return f.computed(p.rowNumber), nil
+	}
+	if f.isLeaf() && !f.column.Repeated() {
+		return p.readLeaf(f)
 	}
 	b, err := p.appendField(nil, f)
 	return records.CellOf(b), err
 }
 
-func (p *parquetFile) leaf(f *field) (records.Cell, error) {
+func (p *parquetFile) readLeaf(f *field) (records.Cell, error) {
 	v, err := f.cursors[0].take()
 	if err != nil || v.IsNull() {
 		return null, err
@@ -404,7 +443,7 @@ func (p *parquetFile) leaf(f *field) (records.Cell, error) {
 	}
 	c, err := f.convert(v)
 	if err != nil {
-		return null, fmt.Errorf("row %d, column %.40q: %w", p.number, f.column.Name(), err)
+		return null, fmt.Errorf("row %d, column %.40q: %w", p.rowNumber, f.column.Name(), err)
 	}
 	return c, nil
 }
@@ -417,7 +456,7 @@ func (p *parquetFile) appendField(b []byte, f *field) ([]byte, error) {
 		return nil, err
 	}
 	brackets := "[]"
-	if f.entry {
+	if f.isMapEntry {
 		brackets = "{}"
 	}
 	// The field is null, or an empty list. Each leaf below it has one value to skip.
@@ -435,8 +474,8 @@ func (p *parquetFile) appendField(b []byte, f *field) ([]byte, error) {
 	if !f.column.Repeated() {
 		return p.appendContent(b, f)
 	}
-	for sign := brackets[0]; ; sign = ',' {
-		if b, err = p.appendContent(append(b, sign), f); err != nil {
+	for separator := brackets[0]; ; separator = ',' {
+		if b, err = p.appendContent(append(b, separator), f); err != nil {
 			return nil, err
 		}
 		if v, _, err = f.cursors[0].peek(); err != nil || v.RepetitionLevel() < f.column.MaxRepetitionLevel() {
@@ -448,29 +487,30 @@ func (p *parquetFile) appendField(b []byte, f *field) ([]byte, error) {
 // appendContent appends a field that is not null, or one element of a repeated field.
 func (p *parquetFile) appendContent(b []byte, f *field) (_ []byte, err error) {
 	switch {
-	case p.size+len(b) > p.maxRecord:
+	case p.rowBytes+len(b) > p.maxRecord:
 		return nil, p.tooLong()
-	case f.convert != nil:
-		c, err := p.leaf(f)
+	case f.isLeaf():
+		c, err := p.readLeaf(f)
 		return appendJSON(b, c), err
-	case f.wrapper:
+	case f.isWrapper:
 		return p.appendField(b, f.children[0])
-	case f.entry:
+	case f.isMapEntry:
 		key, err := p.appendField(nil, f.children[0])
 		if err != nil {
 			return nil, err
 		}
-		if key[0] != '"' {
+		if key[0] != '"' { // JSON allows only strings as keys
 			key = appendString(nil, string(key))
 		}
 		return p.appendField(append(append(b, key...), ':'), f.children[1])
 	}
-	sign := byte('{')
+	// The field is a struct.
+	separator := byte('{')
 	for _, child := range f.children {
-		if b, err = p.appendField(append(append(b, sign), child.key...), child); err != nil {
+		if b, err = p.appendField(append(append(b, separator), child.jsonKey...), child); err != nil {
 			return nil, err
 		}
-		sign = ','
+		separator = ','
 	}
 	return append(b, '}'), nil
 }

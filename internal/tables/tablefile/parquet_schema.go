@@ -20,10 +20,10 @@ func (p *parquetFile) Schemas() map[string]*records.Schema {
 	return schemas
 }
 
-// schemaOf returns the type of the values that appendField writes.
+// schemaOf returns the type of the values that appendField returns as JSON.
 func (p *parquetFile) schemaOf(f *field) *records.Schema {
 	switch {
-	case f.entry:
+	case f.isMapEntry:
 		return &records.Schema{Kind: records.Map, Elem: p.schemaOf(f.children[1])}
 	case f.column.Repeated():
 		return &records.Schema{Kind: records.List, Elem: p.contentSchema(f)}
@@ -31,14 +31,14 @@ func (p *parquetFile) schemaOf(f *field) *records.Schema {
 	return p.contentSchema(f)
 }
 
-// contentSchema returns the type of the values that appendContent writes.
+// contentSchema returns the type of the values that appendContent returns as JSON: without the list
+// around a repeated field.
 func (p *parquetFile) contentSchema(f *field) *records.Schema {
 	switch {
-	// The field is a leaf. Bytes in the file of another program may be text that is not marked as
-	// such.
-	case f.convert != nil:
+	case f.isLeaf():
+		// Bytes in the file of another program (no plan) may be text that is not marked as such.
 		return &records.Schema{Kind: leafKind(f), Unmarked: p.plan == nil}
-	case f.wrapper:
+	case f.isWrapper:
 		return p.schemaOf(f.children[0])
 	}
 	s := &records.Schema{Kind: records.Struct}

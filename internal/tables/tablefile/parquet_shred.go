@@ -12,6 +12,10 @@ import (
 	"farm/internal/tables/records"
 )
 
+// This file serves the writer of Parquet files. schemaNode maps a records.Schema to a type of
+// Parquet, and fitsSchema tests whether a JSON value has that type. The shredder then splits
+// ("shreds") nested values into the flat columns that the file stores.
+
 // orderedGroup is a group of columns in a given order. A parquet.Group sorts them by name.
 type orderedGroup struct {
 	parquet.Group
@@ -73,13 +77,13 @@ func fitsSchema(s *records.Schema, raw json.RawMessage) bool {
 		return true
 	case s.Kind == records.String:
 		return raw[0] == '"'
-	case s.Elem != nil:
+	case s.Elem != nil: // a list or map
 		for key, part := range records.Parts(raw) {
-			if !fitsSchema(s.Elem, part) || s.Key != nil && !fitsKey(s.Key, key) {
+			if !fitsSchema(s.Elem, part) || (s.Key != nil && !fitsKey(s.Key, key)) {
 				return false
 			}
 		}
-		return s.Kind == records.List && raw[0] == '[' || s.Kind == records.Map && raw[0] == '{'
+		return (s.Kind == records.List && raw[0] == '[') || (s.Kind == records.Map && raw[0] == '{')
 	case isGroup(s):
 		values, ok := s.Split(raw)
 		for i, value := range values {
@@ -87,7 +91,7 @@ func fitsSchema(s *records.Schema, raw json.RawMessage) bool {
 		}
 		return ok
 	}
-	_, ok := leafValue(s, raw, "", &Changes{})
+	_, ok := leafValue(s, raw, "", &Changes{}) // only a trial, so its changes do not count
 	return ok
 }
 
@@ -129,7 +133,7 @@ func leafValue(s *records.Schema, raw json.RawMessage, column string, changes *C
 		return parquet.ByteArrayValue([]byte(c.Text)), isText
 	case records.Bool:
 		return parquet.BooleanValue(c.Text == "true"), c.Kind == records.BoolCell
-	case records.Float:
+	case records.Float: // JSON has NaN and the infinities only as text
 		v, ok = floatValue(s, c.Text)
 		return v, ok && isNotFinite(c.Text)
 	case records.Time:
@@ -184,11 +188,11 @@ type shredder struct {
 
 // shredPart is a column, or a part of its type.
 type shredPart struct {
-	column     string
-	schema     *records.Schema
-	first, end int          // its leaves. In a map, the first one has the keys
-	parts      []*shredPart // the fields of a struct, or the element of a list or map
-	depth      int          // number of lists and maps, from the column down to this part
+	column             string
+	schema             *records.Schema
+	firstLeaf, endLeaf int          // the range of its leaves; in a map, the first leaf has the keys
+	parts              []*shredPart // the fields of a struct, or the element of a list or map
+	depth              int          // number of lists and maps, from the column down to this part
 }
 
 func newShredder(columns []records.SchemaField, changes *Changes) *shredder {
@@ -199,8 +203,9 @@ func newShredder(columns []records.SchemaField, changes *Changes) *shredder {
 	return s
 }
 
+// newPart returns the tree of parts for a type, and adds its leaves to the shredder.
 func (s *shredder) newPart(column string, schema *records.Schema, depth int) *shredPart {
-	p := &shredPart{column: column, schema: schema, first: len(s.leaves), depth: depth}
+	p := &shredPart{column: column, schema: schema, firstLeaf: len(s.leaves), depth: depth}
 	// A plain value has a leaf, and so have the keys of a map.
 	if schema.Kind != records.List && !isGroup(schema) {
 		s.leaves = append(s.leaves, nil)
@@ -212,7 +217,7 @@ func (s *shredder) newPart(column string, schema *records.Schema, depth int) *sh
 	for _, f := range schema.Fields {
 		p.parts = append(p.parts, s.newPart(column, f.Schema, depth))
 	}
-	p.end = len(s.leaves)
+	p.endLeaf = len(s.leaves)
 	return p
 }
 
@@ -231,9 +236,10 @@ func (s *shredder) addRow(values []json.RawMessage) int {
 	return len(s.joined) - first
 }
 
-// take removes the rows, and returns them. They are valid until the next call of addRow.
-func (s *shredder) take() (rows []parquet.Row) {
-	rows, s.rows, s.joined = s.rows, s.rows[:0], s.joined[:0]
+// takeRows removes the rows, and returns them. They are valid until the next call of addRow.
+func (s *shredder) takeRows() []parquet.Row {
+	rows := s.rows
+	s.rows, s.joined = s.rows[:0], s.joined[:0]
 	return rows
 }
 
@@ -242,7 +248,7 @@ func (s *shredder) add(p *shredPart, raw json.RawMessage, repetition, definition
 	switch {
 	case !hasValue(raw):
 		s.addNulls(p, repetition, definition)
-	case p.schema.Elem != nil:
+	case p.schema.Elem != nil: // a list or map
 		s.addElements(p, raw, repetition, definition+1)
 	case isGroup(p.schema):
 		values, _ := p.schema.Split(raw)
@@ -251,7 +257,7 @@ func (s *shredder) add(p *shredPart, raw json.RawMessage, repetition, definition
 		}
 	default:
 		v, _ := leafValue(p.schema, raw, p.column, s.changes)
-		s.put(p.first, v, repetition, definition+1)
+		s.put(p.firstLeaf, v, repetition, definition+1)
 	}
 }
 
@@ -261,10 +267,11 @@ func (s *shredder) addElements(p *shredPart, raw json.RawMessage, repetition, de
 	for key, element := range records.Parts(raw) {
 		if p.schema.Key != nil {
 			v, _ := keyValue(p.schema.Key, key)
-			s.put(p.first, v, repetition, definition+1)
+			s.put(p.firstLeaf, v, repetition, definition+1)
 		}
 		s.add(p.parts[0], element, repetition, definition+1)
-		repetition, empty = p.depth, false
+		repetition = p.depth // all further elements continue this list
+		empty = false
 	}
 	if empty {
 		s.addNulls(p, repetition, definition)
@@ -272,7 +279,7 @@ func (s *shredder) addElements(p *shredPart, raw json.RawMessage, repetition, de
 }
 
 func (s *shredder) addNulls(p *shredPart, repetition, definition int) {
-	for leaf := p.first; leaf < p.end; leaf++ {
+	for leaf := p.firstLeaf; leaf < p.endLeaf; leaf++ {
 		s.put(leaf, parquet.NullValue(), repetition, definition)
 	}
 }

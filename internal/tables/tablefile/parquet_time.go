@@ -12,6 +12,8 @@ import (
 	"farm/internal/tables/records"
 )
 
+// This file turns the times and durations of a Parquet file into cells.
+
 // durationCell returns n units as nanoseconds, which is the JSON of a time.Duration.
 func durationCell(n int64, unit time.Duration) records.Cell {
 	c := numberCell(new(big.Int).Mul(big.NewInt(n), big.NewInt(int64(unit))).String())
@@ -28,18 +30,19 @@ func (f *field) readAsDuration(unit time.Duration) {
 // intervalOf converts an interval, which consists of months, days and milliseconds. A day has 24
 // hours.
 func intervalOf(v parquet.Value) (records.Cell, error) {
+	const months, days, milliseconds = 0, 1, 2
 	part := func(i int) int64 { return int64(binary.LittleEndian.Uint32(v.ByteArray()[4*i:])) }
-	if part(0) != 0 {
+	if part(months) != 0 {
 		return null, errors.New("the interval has months, which have no fixed length; store it in days, or as text")
 	}
-	return durationCell(part(1)*secondsOfDay*1000+part(2), time.Millisecond), nil
+	return durationCell(part(days)*secondsOfDay*1000+part(milliseconds), time.Millisecond), nil
 }
 
 // readInZone makes the reader give the timestamps of a field the offset of a zone. name is a text
 // such as Asia/Tokyo or +05:30.
 func (p *parquetFile) readInZone(f *field, name string) {
 	stamp, isStamp := f.logical.(*format.TimestampType)
-	if name == "" || f.convert == nil {
+	if name == "" || !f.isLeaf() {
 		return
 	}
 	if !isStamp && f.column.Type().Kind() != parquet.Int96 {
@@ -48,22 +51,24 @@ func (p *parquetFile) readInZone(f *field, name string) {
 	zone, err := zoneOf(name)
 	if err != nil {
 		zone = time.UTC
-		p.note("has times in the unknown zone %.40q, which farm reads in UTC", name)
+		p.addNote("has times in the unknown zone %.40q, which farm reads in UTC", name)
 	}
-	momentOf, told := sparkTimeOf, false
+	momentOf := sparkTimeOf
 	if isStamp {
 		momentOf = func(v parquet.Value) time.Time { return timeOf(v, stamp.Unit) }
 	}
+	noted := false
 	f.convert = func(v parquet.Value) (records.Cell, error) {
 		t := momentOf(v).In(zone)
-		if _, offset := t.Zone(); offset != 0 && !told {
-			told = true
-			p.rule("farm reads times in their zone %.40q, and not in UTC", name)
+		if _, offset := t.Zone(); offset != 0 && !noted {
+			noted = true
+			p.addTableNote("farm reads times in their zone %.40q, and not in UTC", name)
 		}
 		return momentCell(t), nil
 	}
 }
 
+// zoneOf returns the zone for a fixed offset or for a name of the IANA database.
 func zoneOf(name string) (*time.Location, error) {
 	t, err := time.Parse("-07:00", name)
 	if err != nil {
@@ -73,8 +78,8 @@ func zoneOf(name string) (*time.Location, error) {
 	return time.FixedZone(name, offset), nil
 }
 
-// momentCell returns a time with its offset. RFC 3339 lacks the seconds of historic offsets, so
-// such a time is in UTC.
+// momentCell returns a time with its offset. Some historic offsets have seconds, which RFC 3339
+// cannot express, so such a time is in UTC.
 func momentCell(t time.Time) records.Cell {
 	if _, offset := t.Zone(); offset%60 != 0 {
 		t = t.UTC()
@@ -100,9 +105,12 @@ func timeAfter(n int64, step time.Duration) time.Time {
 	return time.Unix(n/perSecond, n%perSecond*int64(step)).UTC()
 }
 
-// sparkTimeOf converts a timestamp of 96 bits: the nanoseconds of the day, and the Julian day.
+// sparkTimeOf converts a timestamp of 96 bits, as Spark writes them: the nanoseconds of the day,
+// and the Julian day.
 func sparkTimeOf(v parquet.Value) time.Time {
 	const julian1970 = 2_440_588
 	n := v.Int96()
-	return time.Unix((int64(n[2])-julian1970)*secondsOfDay, int64(n[1])<<32|int64(n[0])).UTC()
+	nanoseconds := int64(n[1])<<32 | int64(n[0])
+	days := int64(n[2]) - julian1970
+	return time.Unix(days*secondsOfDay, nanoseconds).UTC()
 }

@@ -17,6 +17,9 @@ import (
 	"farm/internal/tables/records"
 )
 
+// This file turns single values of a Parquet file into cells. Each column has a stored type, such
+// as Int32, and can have a logical type, such as a date, that gives the values their meaning.
+
 // maxDecimalDigits limits the scale and the bytes of a decimal. Other programs stop at 76 digits.
 const maxDecimalDigits = 1000
 
@@ -60,7 +63,8 @@ func jsonOf(v parquet.Value) (records.Cell, error) {
 	return c, nil
 }
 
-// decimalOf returns a decimal with all its digits.
+// decimalOf returns a decimal with all its digits. v is a whole number, whose last scale digits
+// stand after the point.
 func decimalOf(v parquet.Value, scale int) (records.Cell, error) {
 	n := big.NewInt(integerOf(v))
 	if v.Kind() != parquet.Int32 && v.Kind() != parquet.Int64 {
@@ -136,11 +140,13 @@ func plainOf(v parquet.Value, logical format.LogicalTypeValue) records.Cell {
 // halfFloat returns the value of a float of 16 bits.
 func halfFloat(bits uint16) float64 {
 	// IEEE 754's half precision has a sign, 5 bits of exponent and 10 bits of fraction.
-	sign, exponent, fraction := 1-2*float64(bits>>15), int(bits>>10&31), float64(bits&1023)
+	sign := 1 - 2*float64(bits>>15)
+	exponent := int(bits >> 10 & 31)
+	fraction := float64(bits & 1023)
 	switch {
-	case exponent == 0:
+	case exponent == 0: // subnormal
 		return sign * math.Ldexp(fraction, -24)
-	case exponent < 31:
+	case exponent < 31: // 1024 is the implicit leading 1, and 25 the bias of 15 plus the 10 bits
 		return sign * math.Ldexp(1024+fraction, exponent-25)
 	case fraction == 0:
 		return math.Inf(int(sign))

@@ -12,6 +12,10 @@ import (
 	"farm/internal/tables/records"
 )
 
+// This file writes a table as a Parquet file, in two passes. makePlan reads all rows to choose the
+// type of each column, and the plan by which readers restore the records. WriteParquet then passes
+// the rows through a shredder to the library parquet-go.
+
 const (
 	// rowGroupBytes is the amount of data after which the writer ends a row group, which it holds
 	// in memory.
@@ -55,7 +59,7 @@ const (
 	intColumn
 	uintColumn
 	floatColumn
-	anyColumn = floatColumn<<1 - 1
+	anyColumn = textColumn | boolColumn | intColumn | uintColumn | floatColumn
 )
 
 // kindsOf returns the types that hold a value exactly.
@@ -102,10 +106,10 @@ func (kinds columnKind) schema() *records.Schema {
 
 // columnPlan is what the writer knows about a column after it has seen all rows.
 type columnPlan struct {
-	declared *records.Schema // nil if there is none, or if a value does not fit it
-	kinds    columnKind      // types that hold all values, if the column has no declared one
-	hasNull  bool            // a record has null in this column
-	lacking  bool            // a record lacks this column
+	declared   *records.Schema // nil if there is none, or if a value does not fit it
+	kinds      columnKind      // types that hold all values, if the column has no declared one
+	hasNull    bool            // a record has null in this column
+	hasMissing bool            // a record lacks this column
 
 	printed *printedColumn // nil unless it holds the outputs of a command
 	parts   *partColumns   // nil unless its elements or keys have columns too
@@ -137,14 +141,15 @@ func (c *columnPlan) schema() *records.Schema {
 func (c *columnPlan) observe(raw json.RawMessage) {
 	switch {
 	case raw == nil:
-		c.lacking = true
+		c.hasMissing = true
 	case !hasValue(raw):
 		c.hasNull = true
 	case c.declared == nil:
 		c.kinds &= kindsOf(records.CellOf(raw))
 	case !fitsSchema(c.declared, raw):
 		// The value does not fit the declared type. With no kinds left, the column holds JSON.
-		c.declared, c.kinds, c.printed, c.parts = nil, 0, nil, nil
+		c.kinds = 0
+		c.declared, c.printed, c.parts = nil, nil, nil
 	case c.printed != nil:
 		c.printed.observe(records.CellOf(raw))
 	case c.parts != nil:
@@ -153,17 +158,18 @@ func (c *columnPlan) observe(raw json.RawMessage) {
 }
 
 // omitted reports whether null in the column is read as a missing key.
-func (c *columnPlan) omitted() bool { return c.lacking && (c.declared == nil || !c.hasNull) }
+func (c *columnPlan) omitted() bool { return c.hasMissing && (c.declared == nil || !c.hasNull) }
 
+// hasValue reports whether valid JSON is neither absent nor null.
 func hasValue(raw json.RawMessage) bool { return raw != nil && raw[0] != 'n' }
 
 // parquetPlan is the plan of a file and of its columns.
 type parquetPlan struct {
 	plan
-	columns     []columnPlan
-	irregular   bool              // the file has a further column for the records that break the rules of the plan
-	recordBytes int               // size of all records
-	row         []json.RawMessage // buffer of values
+	columns      []columnPlan
+	hasIrregular bool              // the file has a further column for the records that break the rules of the plan
+	recordBytes  int               // size of all records
+	row          []json.RawMessage // reused by rowValues
 }
 
 // makePlan chooses the types of the columns and the plan from all rows of a table. Declared columns
@@ -175,54 +181,57 @@ func makePlan(t *records.Table) (*parquetPlan, error) {
 	for i := range names {
 		p.columns[i] = newColumnPlan(t, i)
 	}
-	// mixed: the records have different shapes. blank: a record that is not null has no values.
-	var begun, mixed, blank bool
+	// A blank record is not null, but has no values. Its row looks like that of a null record.
+	var hasShape, hasMixedShapes, hasBlankRecord bool
 	err := t.Each(func(r records.TableRow) error {
 		p.recordBytes += len(r.Record)
 		if r.Shape == records.NullShape {
 			p.Nulls = true
 			return nil
 		}
-		if !begun {
-			begun, p.Shape = true, r.Shape
+		if !hasShape {
+			hasShape, p.Shape = true, r.Shape
 		}
-		mixed = mixed || r.Shape != p.Shape
-		blank = blank || !slices.ContainsFunc(r.Values, hasValue)
+		hasMixedShapes = hasMixedShapes || r.Shape != p.Shape
+		hasBlankRecord = hasBlankRecord || !slices.ContainsFunc(r.Values, hasValue)
 		for i, raw := range r.Values {
 			p.columns[i].observe(raw)
 		}
 		return nil
 	})
-	p.irregular = mixed
+	p.hasIrregular = hasMixedShapes
 	for i, c := range p.columns {
 		if c.omitted() {
 			p.Omitted = append(p.Omitted, names[i])
 		}
-		nullHasTwoMeanings := c.lacking && c.hasNull
-		blankHasTwoMeanings := blank && p.Nulls
+		nullHasTwoMeanings := c.hasMissing && c.hasNull
+		blankHasTwoMeanings := hasBlankRecord && p.Nulls
 		if c.declared == nil && (nullHasTwoMeanings || blankHasTwoMeanings) {
-			p.irregular = true
+			p.hasIrregular = true
 		}
 	}
-	if p.irregular {
-		for p.Whole = "farm_record"; slices.Contains(names, p.Whole); {
+	if p.hasIrregular {
+		p.Whole = "farm_record"
+		for slices.Contains(names, p.Whole) {
 			p.Whole += "_"
 		}
 	}
 	return p, err
 }
 
-// fits reports whether the rules of the plan give the record of a row back.
-func (p *parquetPlan) fits(r records.TableRow) bool {
+// canRestore reports whether the rules of the plan give the record of a row back.
+func (p *parquetPlan) canRestore(r records.TableRow) bool {
 	if r.Shape == records.NullShape {
 		return true
 	}
 	for i, raw := range r.Values {
-		if raw != nil && !hasValue(raw) && p.columns[i].omitted() {
+		isNull := raw != nil && !hasValue(raw)
+		if isNull && p.columns[i].omitted() { // it would be read as a missing key
 			return false
 		}
 	}
-	return r.Shape == p.Shape && (!p.Nulls || slices.ContainsFunc(r.Values, hasValue))
+	looksLikeNull := p.Nulls && !slices.ContainsFunc(r.Values, hasValue)
+	return r.Shape == p.Shape && !looksLikeNull
 }
 
 // fileColumns returns the columns of the file, and records those that cannot have their declared
@@ -244,10 +253,10 @@ func (p *parquetPlan) fileColumns(t *records.Table, changes *Changes) (columns [
 		}
 		columns = append(columns, records.SchemaField{Name: name, Schema: c.schema()})
 	}
-	if len(p.columns) == 1 && len(columns) > 1 {
-		p.makeWhole(columns, changes)
+	if len(p.columns) == 1 && len(columns) > 1 { // the table's only column has got columns for its parts
+		p.planWholeColumn(columns, changes)
 	}
-	if p.irregular {
+	if p.hasIrregular {
 		columns = append(columns, records.SchemaField{Name: p.Whole, Schema: &records.Schema{Kind: records.Other}})
 	}
 	return columns
@@ -272,11 +281,12 @@ func WriteParquet(to io.Writer, t *records.Table) (changes Changes, err error) {
 		return changes, err
 	}
 	w := parquet.NewGenericWriter[any](to, options...)
-	// size counts the bytes in the row group, and written the part that the library has got.
-	size, written, groups := 0, 0, 1
+	// groupBytes counts the current row group, and writtenBytes the part that the library has got.
+	groupBytes, writtenBytes, groups := 0, 0, 1
 	err = t.Each(func(r records.TableRow) error {
-		if size >= rowGroupBytes {
-			size, written, groups = 0, 0, groups+1
+		if groupBytes >= rowGroupBytes {
+			groupBytes, writtenBytes = 0, 0
+			groups++
 			if groups*width > maxChunks {
 				return fmt.Errorf("%w: a Parquet file of %d columns holds about %d MiB of results; .csv and .jsonl have no such limit", records.ErrLimit, width, maxChunks/width*rowGroupBytes>>20)
 			}
@@ -284,16 +294,17 @@ func WriteParquet(to io.Writer, t *records.Table) (changes Changes, err error) {
 				return err
 			}
 		}
-		size += len(r.Record) + shredder.addRow(p.values(r))
-		if size < min(written+batchBytes, rowGroupBytes) {
+		valueCount := shredder.addRow(p.rowValues(r))
+		groupBytes += len(r.Record) + valueCount // an estimate, with a byte for the levels of each value
+		if groupBytes < min(writtenBytes+batchBytes, rowGroupBytes) {
 			return nil
 		}
-		written = size
-		_, err := w.WriteRows(shredder.take())
+		writtenBytes = groupBytes
+		_, err := w.WriteRows(shredder.takeRows())
 		return err
 	})
 	if err == nil {
-		_, err = w.WriteRows(shredder.take())
+		_, err = w.WriteRows(shredder.takeRows())
 	}
 	if err == nil {
 		err = w.Close()
@@ -324,8 +335,8 @@ func (p *parquetPlan) options(columns []records.SchemaField, width int) ([]parqu
 	return options, nil
 }
 
-// values returns the value of each column of the file in a row.
-func (p *parquetPlan) values(r records.TableRow) []json.RawMessage {
+// rowValues returns the value of each column of the file in a row.
+func (p *parquetPlan) rowValues(r records.TableRow) []json.RawMessage {
 	p.row = p.row[:0]
 	for i, raw := range r.Values {
 		switch c := &p.columns[i]; {
@@ -336,11 +347,12 @@ func (p *parquetPlan) values(r records.TableRow) []json.RawMessage {
 		}
 		p.row = append(p.row, raw)
 	}
-	switch {
-	case !p.irregular: // the file has no column for whole records
-	case p.fits(r):
+	if !p.hasIrregular { // the file has no column for irregular records
+		return p.row
+	}
+	if p.canRestore(r) {
 		p.row = append(p.row, nil)
-	default:
+	} else {
 		p.row = append(p.row, r.Record)
 	}
 	return p.row

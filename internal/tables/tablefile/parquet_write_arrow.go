@@ -13,7 +13,8 @@ import (
 
 // Parquet has no type for durations. Arrow, and with it pandas and polars, stores them as integers,
 // and finds their unit in a second schema in the metadata. Arrow's files Schema.fbs and Message.fbs
-// define it.
+// define it. This file describes the columns as a tree of flatObjects, and encodes that tree as
+// FlatBuffers.
 
 // containsDuration reports whether a column or a part of it is a duration.
 func containsDuration(f records.SchemaField) bool {
@@ -28,7 +29,8 @@ func containsDuration(f records.SchemaField) bool {
 func arrowMetadata(columns []records.SchemaField) parquet.WriterOption {
 	const version5, schemaMessage, littleEndian = 4, 1, 0
 	w := &flatWriter{data: make([]byte, flatSlot)}
-	w.link(0, flatObject{version5, schemaMessage, flatObject{littleEndian, describeFields(columns)}})
+	// The only slot so far is the offset of the root table, which is a Message.
+	w.fill(0, flatObject{version5, schemaMessage, flatObject{littleEndian, describeFields(columns)}})
 	w.pad(8)
 	// A message of Arrow begins with the marker 0xFFFFFFFF and its length.
 	message := binary.LittleEndian.AppendUint32(nil, math.MaxUint32)
@@ -36,9 +38,12 @@ func arrowMetadata(columns []records.SchemaField) parquet.WriterOption {
 	return parquet.KeyValueMetadata("ARROW:schema", base64.StdEncoding.EncodeToString(append(message, w.data...)))
 }
 
+// The values of the member "nullable" of a Field.
+const isNullable, notNullable = true, false
+
 func describeFields(fields []records.SchemaField) (list []flatObject) {
 	for _, f := range fields {
-		list = append(list, describeField(f.Name, f.Schema, true))
+		list = append(list, describeField(f.Name, f.Schema, isNullable))
 	}
 	return list
 }
@@ -70,10 +75,10 @@ func describeField(name string, s *records.Schema, nullable bool) flatObject {
 	case s.Kind == records.Bytes:
 		return field(binaryType, nil)
 	case s.Kind == records.List:
-		return field(listType, nil, describeField("element", s.Elem, true))
+		return field(listType, nil, describeField("element", s.Elem, isNullable))
 	case s.Kind == records.Map:
-		pair := []flatObject{describeField("key", s.Key, false), describeField("value", s.Elem, true)}
-		return field(mapType, nil, flatObject{"key_value", false, structType, flatObject{}, nil, pair})
+		pair := []flatObject{describeField("key", s.Key, notNullable), describeField("value", s.Elem, isNullable)}
+		return field(mapType, nil, flatObject{"key_value", notNullable, structType, flatObject{}, nil, pair})
 	case isGroup(s):
 		return field(structType, nil, describeFields(s.Fields)...)
 	}
@@ -99,19 +104,20 @@ func (w *flatWriter) pad(size int) {
 
 func (w *flatWriter) set(at, n int) { binary.LittleEndian.PutUint32(w.data[at:], uint32(n)) }
 
-// begin appends a number and empty slots, and lets the slot at from point to them. It returns the
-// first slot.
-func (w *flatWriter) begin(from, number, slots int) int {
+// begin starts a new object, and lets the slot at from point to it. The object has a header and
+// then empty slots. The header is the length of a text or list, or the distance from a table back
+// to its vtable. begin returns the position of the first slot.
+func (w *flatWriter) begin(from, header, slots int) int {
 	w.pad(flatSlot)
 	at := len(w.data)
 	w.data = append(w.data, make([]byte, flatSlot*(1+slots))...)
 	w.set(from, at-from)
-	w.set(at, number)
+	w.set(at, header)
 	return at + flatSlot
 }
 
-// link fills a slot with a value, or with the offset at which it appends the value.
-func (w *flatWriter) link(slot int, value any) {
+// fill stores a bool or an int in a slot. It appends any other value, and stores its offset.
+func (w *flatWriter) fill(slot int, value any) {
 	switch v := value.(type) {
 	case bool:
 		if v {
@@ -125,19 +131,19 @@ func (w *flatWriter) link(slot int, value any) {
 	case []flatObject:
 		first := w.begin(slot, len(v), len(v))
 		for i, element := range v {
-			w.link(first+flatSlot*i, element)
+			w.fill(first+flatSlot*i, element)
 		}
 	case flatObject:
-		first := w.begin(slot, w.directory(v), len(v))
+		first := w.begin(slot, w.appendVtable(v), len(v))
 		for i, field := range v {
-			w.link(first+flatSlot*i, field)
+			w.fill(first+flatSlot*i, field)
 		}
 	}
 }
 
-// directory appends the vtable of a table that follows: its own size, the size of the table, and
+// appendVtable appends the vtable of a table that follows: its own size, the size of the table, and
 // the position of each field. It returns the size of the vtable.
-func (w *flatWriter) directory(table flatObject) int {
+func (w *flatWriter) appendVtable(table flatObject) int {
 	w.pad(flatSlot)
 	start := len(w.data)
 	w.data = binary.LittleEndian.AppendUint16(w.data, uint16(2*(2+len(table))))

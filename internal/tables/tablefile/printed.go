@@ -12,7 +12,7 @@ import (
 // otherwise as text.
 
 // printedNumber matches the numbers of JSON, except those that can be codes, such as the hash
-// 12e345.
+// 12e345. So an exponent needs a sign, or a fraction before it.
 var printedNumber = regexp.MustCompile(`^-?(0|[1-9][0-9]*)(\.[0-9]+([eE][0-9]+)?|(\.[0-9]+)?[eE][+-][0-9]+)?$`)
 
 // wholeFloatEnd is the end of a whole float, as Python and Java print it.
@@ -49,7 +49,7 @@ func (p *printedColumn) observe(c records.Cell) {
 	if isNumber && !needsLastZero(c.Text) {
 		kinds = kindsOf(numberCell(c.Text))
 	}
-	if p.kinds != 0 && p.kinds&kinds == 0 {
+	if p.kinds != 0 && p.kinds&kinds == 0 { // this output rules out the last type of numbers
 		p.firstText = c.Text
 	}
 	p.kinds &= kinds

@@ -64,11 +64,12 @@ func isNotFinite(text string) bool { return text == "NaN" || text == "+Inf" || t
 // back.
 func exactFloat(number string) (float64, bool) {
 	f, err := strconv.ParseFloat(number, 64)
-	return f, err == nil && significant(number) == significant(strconv.FormatFloat(f, 'e', -1, 64))
+	return f, err == nil && significantDigits(number) == significantDigits(strconv.FormatFloat(f, 'e', -1, 64))
 }
 
-// significant returns the digits of a number without the zeros at both ends.
-func significant(number string) string {
+// significantDigits returns the digits of a number without its sign, point and exponent, and
+// without the zeros at both ends.
+func significantDigits(number string) string {
 	if i := strings.IndexAny(number, "eE"); i >= 0 {
 		number = number[:i]
 	}
@@ -125,7 +126,7 @@ func newHeader(names []string) *header {
 // whether the record lacks a column. The result is nil if the row has values that do not fit the
 // shape.
 func (h *header) record(shape records.Shape, cells []records.Cell, absent func(column int) bool) json.RawMessage {
-	var used []int
+	var used []int // the columns that the record has
 	for i := range cells {
 		if !absent(i) {
 			used = append(used, i)
@@ -137,12 +138,13 @@ func (h *header) record(shape records.Shape, cells []records.Cell, absent func(c
 			return appendJSON(append(b, h.keys[used[n]]...), cells[used[n]])
 		})
 	case records.ListShape:
+		// The n elements must be in column1 to columnN, which a user may have moved.
 		for n := range used {
 			i, ok := h.index[records.ListColumn(n)]
-			used[n] = i
 			if !ok || absent(i) {
 				return nil
 			}
+			used[n] = i
 		}
 		return join('[', ']', len(used), func(b []byte, n int) []byte { return appendJSON(b, cells[used[n]]) })
 	case records.ValueShape:

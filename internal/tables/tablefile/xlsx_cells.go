@@ -34,12 +34,16 @@ func positionOf(name string) (column, row int, err error) {
 	return column, int(n), nil
 }
 
-// dateOf returns the date of a day's number.
+// dateOf returns the date for the number of a day in a spreadsheet. Day 1 is 1 January 1900, unless
+// the workbook counts from 1904, where day 0 is 1 January.
 func dateOf(day int, from1904 bool) time.Time {
 	if from1904 {
 		return time.Date(1904, time.January, 1+day, 0, 0, 0, 0, time.UTC)
 	}
-	if day > 0 && day < 60 { // day 60 is the 29th of February 1900, which exists only in spreadsheets
+	// Spreadsheets count a 29 February 1900, which never was. So only the days after it count from
+	// 30 December 1899, and the earlier ones from a day later.
+	const falseLeapDay = 60
+	if day > 0 && day < falseLeapDay {
 		day++
 	}
 	return time.Date(1899, time.December, 30+day, 0, 0, 0, 0, time.UTC)

@@ -32,9 +32,9 @@ type openRange struct {
 
 // mergedCells gives the cells of a sheet the values that it shows for them, row by row.
 type mergedCells struct {
-	waiting []mergedRange // by their first rows
-	open    []openRange
-	used    []bool // for each column: an earlier row stores a value in it
+	waiting        []mergedRange // not yet reached, sorted by their first rows
+	open           []openRange
+	columnHasValue []bool // for each column: an earlier row stores a value in it
 }
 
 // readMergedRanges returns the ranges of a sheet by their first rows. A sheet lists them after its
@@ -50,9 +50,10 @@ func readMergedRanges(part *zip.File) ([]mergedRange, error) {
 		return nil, damaged(err)
 	}
 	var ranges []mergedRange
-	for p := partReaderOf(io.NopCloser(rest)); ; {
-		p.left = maxRowBytes
-		token, err := p.decoder.RawToken()
+	p := partReaderOf(io.NopCloser(rest))
+	for {
+		p.bytesLeft = maxRowBytes
+		token, err := p.decoder.RawToken() // p.token would miss the start tags that were skipped
 		if errors.Is(err, io.EOF) {
 			slices.SortFunc(ranges, func(a, b mergedRange) int { return cmp.Compare(a.top, b.top) })
 			return ranges, nil
@@ -111,43 +112,48 @@ func parseRange(name string) (m mergedRange, err error) {
 // is at least as wide as all earlier rows. fill skips merges that are only layout: a range that has
 // the row for itself is a title, and a column without any value above is part of a wide column to
 // its left.
-func (m *mergedCells) fill(r *sheetRow, number int) error {
+func (m *mergedCells) fill(row *sheetRow, number int) error {
 	if len(m.waiting)+len(m.open) == 0 {
 		return nil
 	}
-	if err := m.advance(r, number); err != nil {
+	if err := m.advance(row, number); err != nil {
 		return err
 	}
-	m.used = append(m.used, make([]bool, len(r.cells)-len(m.used))...)
+	m.columnHasValue = append(m.columnHasValue, make([]bool, len(row.cells)-len(m.columnHasValue))...)
 	var stored []int // the columns with values, from 0
-	for i, c := range r.cells {
+	for i, c := range row.cells {
 		if c.Text != "" {
 			stored = append(stored, i)
 		}
 	}
-	for _, o := range m.open {
-		isAlone := len(stored) == 0 || (stored[0] >= o.left-1 && stored[len(stored)-1] < o.right)
-		for i := o.left - 1; !isAlone && i < min(o.right, len(m.used)); i++ {
-			if i == o.left-1 || m.used[i] {
-				r.cells[i] = o.value
+	for _, open := range m.open {
+		first, end := open.left-1, open.right // as indexes of row.cells
+		isTitle := len(stored) == 0 || (stored[0] >= first && stored[len(stored)-1] < end)
+		if isTitle {
+			continue
+		}
+		for i := first; i < min(end, len(m.columnHasValue)); i++ {
+			if i == first || m.columnHasValue[i] {
+				row.cells[i] = open.value
 			}
 		}
 	}
 	for _, i := range stored {
-		m.used[i] = true
+		m.columnHasValue[i] = true
 	}
 	return nil
 }
 
 // advance closes the ranges above a row, and opens those that begin in it.
-func (m *mergedCells) advance(r *sheetRow, number int) error {
+func (m *mergedCells) advance(row *sheetRow, number int) error {
 	m.open = slices.DeleteFunc(m.open, func(o openRange) bool { return o.bottom < number })
 	for ; len(m.waiting) > 0 && m.waiting[0].top <= number; m.waiting = m.waiting[1:] {
 		next := m.waiting[0]
-		if next.top == number && next.left <= len(r.cells) && r.cells[next.left-1].Text != "" {
-			m.open = append(m.open, openRange{next, r.cells[next.left-1]})
+		if next.top == number && next.left <= len(row.cells) && row.cells[next.left-1].Text != "" {
+			m.open = append(m.open, openRange{mergedRange: next, value: row.cells[next.left-1]})
 		}
 	}
+	// Only ranges that overlap can be wider than a sheet. They would make fill slow.
 	width := 0
 	for _, o := range m.open {
 		width += o.right - o.left + 1

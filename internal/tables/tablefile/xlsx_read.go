@@ -14,6 +14,10 @@ import (
 	"farm/internal/tables/records"
 )
 
+// This file opens a workbook, and finds its sheets. A workbook is a zip archive of XML files, which
+// are called parts. Relations lead from the archive to the main part, and from there to the sheets,
+// the styles and the shared texts. xlsx_sheet.go reads the rows of a sheet.
+
 // Limits of a workbook that farm reads. They count unpacked bytes.
 const (
 	// MaxSharedText is the largest size of the XML with the texts that the cells of a workbook
@@ -71,7 +75,7 @@ func OpenXLSX(file io.ReaderAt, size int64, o records.SourceOptions) (records.So
 		return nil, err
 	}
 	b.maxRecord = o.MaxRecord
-	if texts := b.related(func(r relation) bool { return path.Base(r.Type) == "sharedStrings" }); texts != nil {
+	if texts := b.relatedPart("sharedStrings"); texts != nil {
 		if b.shared, err = readSharedTexts(texts); err != nil {
 			return nil, err
 		}
@@ -79,7 +83,8 @@ func OpenXLSX(file io.ReaderAt, size int64, o records.SourceOptions) (records.So
 	return b.OpenTable(b.names[0])
 }
 
-// choosingSheet is a records.ChoosingSource.
+// choosingSheet is a records.ChoosingSource: an open sheet, and the workbook that offers the
+// others.
 type choosingSheet struct {
 	*sheet
 	*workbook
@@ -101,7 +106,7 @@ func (b *workbook) OpenTable(name string) (records.Source, error) {
 }
 
 func openWorkbook(file io.ReaderAt, size int64) (*workbook, error) {
-	directory := &limitedReaderAt{file, maxDirectoryBytes}
+	directory := &limitedReaderAt{r: file, left: maxDirectoryBytes}
 	archive, err := zip.NewReader(directory, size)
 	if errors.Is(err, records.ErrLimit) {
 		return nil, err
@@ -109,25 +114,26 @@ func openWorkbook(file io.ReaderAt, size int64) (*workbook, error) {
 	if err != nil {
 		return nil, errors.New("is not an .xlsx workbook: it has another format or a password, or it is not complete; save it as .xlsx without a password, or name its format with --format")
 	}
-	directory.left = 1 << 62 // each part has its own limit
+	directory.left = 1 << 62 // no limit from now on: each part has its own
 	b := &workbook{parts: map[string]*zip.File{}}
 	for _, f := range archive.File {
 		b.parts[partName(f.Name)] = f
 	}
-	main, err := b.readRelations("")
+	rootRelations, err := b.readRelations("")
 	if err != nil {
 		return nil, err
 	}
-	i := slices.IndexFunc(main, func(r relation) bool { return path.Base(r.Type) == "officeDocument" })
-	if i < 0 || !strings.HasPrefix(path.Base(main[i].Target), "workbook") || path.Ext(main[i].Target) != ".xml" {
+	i := slices.IndexFunc(rootRelations, func(r relation) bool { return path.Base(r.Type) == "officeDocument" })
+	if i < 0 || !strings.HasPrefix(path.Base(rootRelations[i].Target), "workbook") || path.Ext(rootRelations[i].Target) != ".xml" {
 		return nil, errors.New("is a zip archive, but no .xlsx workbook; save the sheet as .xlsx or CSV, or unpack the archive")
 	}
-	if b.relations, err = b.readRelations(main[i].Target); err != nil {
+	if b.relations, err = b.readRelations(rootRelations[i].Target); err != nil {
 		return nil, err
 	}
-	return b, b.readOutline(b.parts[main[i].Target], b.related(func(r relation) bool { return path.Base(r.Type) == "styles" }))
+	return b, b.readOutline(b.parts[rootRelations[i].Target], b.relatedPart("styles"))
 }
 
+// partName normalizes the name of a part, which programs spell in different ways.
 func partName(name string) string {
 	return strings.ToLower(strings.TrimPrefix(strings.ReplaceAll(name, `\`, "/"), "/"))
 }
@@ -152,9 +158,9 @@ func (b *workbook) readRelations(from string) ([]relation, error) {
 	return list.Relationship, nil
 }
 
-// related returns the first part whose relation matches, or nil.
-func (b *workbook) related(matches func(relation) bool) *zip.File {
-	if i := slices.IndexFunc(b.relations, matches); i >= 0 {
+// relatedPart returns the first part whose relation has a type such as "styles", or nil.
+func (b *workbook) relatedPart(kind string) *zip.File {
+	if i := slices.IndexFunc(b.relations, func(r relation) bool { return path.Base(r.Type) == kind }); i >= 0 {
 		return b.parts[b.relations[i].Target]
 	}
 	return nil
@@ -178,19 +184,21 @@ func (b *workbook) findSheets(wanted string) error {
 		byID[r.ID] = r
 	}
 	b.sheets = map[string]*zip.File{}
-	var all []string
+	var allNames []string
 	for _, entry := range b.outline.Sheets {
 		r := byID[entry.ID]
 		if path.Base(r.Type) != "worksheet" || b.parts[r.Target] == nil { // such as a chart
 			continue
 		}
-		all = append(all, entry.Name)
+		allNames = append(allNames, entry.Name)
 		visible := entry.State == "" || entry.State == "visible"
 		if (wanted == "" && visible) || strings.EqualFold(entry.Name, wanted) {
-			b.names, b.sheets[entry.Name] = append(b.names, entry.Name), b.parts[r.Target]
+			b.names = append(b.names, entry.Name)
+			b.sheets[entry.Name] = b.parts[r.Target]
 		}
 	}
-	list := fmt.Sprintf("%.40q", all[:min(len(all), 20)])
+	const maxListed = 20
+	list := fmt.Sprintf("%.40q", allNames[:min(len(allNames), maxListed)])
 	switch {
 	case len(b.names) > 0:
 		return nil
@@ -210,7 +218,7 @@ func openPart(part *zip.File, limit uint64) (io.ReadCloser, error) {
 	return r, damaged(err)
 }
 
-// decodePart decodes the XML of a part of the outline.
+// decodePart decodes the whole XML of a small part: the main part, relations or styles.
 func decodePart(part *zip.File, into any) error {
 	r, err := openPart(part, maxOutlineBytes)
 	if err != nil {
@@ -227,7 +235,7 @@ func decodePart(part *zip.File, into any) error {
 	return damaged(err)
 }
 
-// maxOutlineTags limits the memory for a part of the outline, where a short tag becomes a large
+// maxOutlineTags limits the memory for decodePart, where a short tag becomes a large
 // struct.
 const maxOutlineTags = 500_000
 

@@ -17,12 +17,17 @@ import (
 	"farm/internal/tables/records"
 )
 
+// This file reads the rows of a sheet. partReader streams the XML, in which <row r="7"> contains
+// cells such as <c r="B7" s="2" t="s"><v>5</v></c>: r is the position, s the number of the style, t
+// the kind of value, and v the value. The type sheet turns them into cells. In a sheet that farm
+// wrote, the styles also carry marks (see xlsx_styles.go), from which it restores the records.
+
 // partReader reads the XML of a large part piece by piece.
 type partReader struct {
-	part    io.ReadCloser
-	decoder *xml.Decoder
-	left    int // bytes that the current row or text may still have
-	depth   int // number of open elements
+	part      io.ReadCloser
+	decoder   *xml.Decoder
+	bytesLeft int // bytes that the current row or text may still have
+	depth     int // number of open elements
 }
 
 func newPartReader(part *zip.File, limit uint64) (*partReader, error) {
@@ -54,8 +59,8 @@ func (p *partReader) token() (xml.Token, error) {
 	return token, err
 }
 
-// text reads to the end of the current element, and returns all text inside it.
-func (p *partReader) text() (string, error) {
+// readText reads to the end of the current element, and returns all text inside it.
+func (p *partReader) readText() (string, error) {
 	var text []byte
 	for depth := p.depth; p.depth >= depth; {
 		token, err := p.token()
@@ -69,19 +74,20 @@ func (p *partReader) text() (string, error) {
 	return string(text), nil
 }
 
+// Read feeds the decoder, and enforces bytesLeft.
 func (p *partReader) Read(b []byte) (int, error) {
-	if p.left < 0 {
+	if p.bytesLeft < 0 {
 		return 0, fmt.Errorf("has a row or text with more than %d bytes of XML: %w", maxRowBytes, records.ErrLimit)
 	}
 	n, err := p.part.Read(b)
-	p.left -= n
+	p.bytesLeft -= n
 	return n, err
 }
 
-// next returns the next start tag that has one of the names. At the end of the part, whose
+// nextStart returns the next start tag that has one of the names. At the end of the part, whose
 // checksum is then verified, it returns io.EOF.
-func (p *partReader) next(names ...string) (xml.StartElement, error) {
-	p.left = maxRowBytes
+func (p *partReader) nextStart(names ...string) (xml.StartElement, error) {
+	p.bytesLeft = maxRowBytes
 	for {
 		token, err := p.token()
 		if errors.Is(err, io.EOF) {
@@ -104,8 +110,8 @@ type content struct {
 	formula    string // empty if the cell shares that of an earlier one
 }
 
-// content reads to the end of the current cell or shared text.
-func (p *partReader) content() (c content, err error) {
+// readContent reads to the end of the current cell or shared text.
+func (p *partReader) readContent() (c content, err error) {
 	var value []byte
 	inValue := false
 	for depth := 1; depth > 0; {
@@ -117,8 +123,9 @@ func (p *partReader) content() (c content, err error) {
 		case xml.StartElement:
 			// Phonetic hints (rPh), the formula (f) and extensions are no part of the value, which
 			// is in v or t.
-			if name := t.Name.Local; name == "rPh" || name == "f" || name == "extLst" {
-				text, err := p.text()
+			name := t.Name.Local
+			if name == "rPh" || name == "f" || name == "extLst" {
+				text, err := p.readText()
 				if err != nil {
 					return c, err
 				}
@@ -127,13 +134,15 @@ func (p *partReader) content() (c content, err error) {
 				}
 				continue
 			}
-			if t.Name.Local == "is" { // an inline string replaces a value before it
+			if name == "is" { // an inline string replaces a value before it
 				value = value[:0]
 			}
-			depth, inValue = depth+1, t.Name.Local == "v" || t.Name.Local == "t"
+			depth++
+			inValue = name == "v" || name == "t"
 			c.hasValue = c.hasValue || inValue
 		case xml.EndElement:
-			depth, inValue = depth-1, false
+			depth--
+			inValue = false
 		case xml.CharData:
 			if inValue {
 				value = append(value, t...)
@@ -144,17 +153,19 @@ func (p *partReader) content() (c content, err error) {
 	return c, nil
 }
 
-// unescapeText reverses escapeText.
+// unescapeText replaces the escapes such as _x000C_ that escapeText writes. Each is a UTF-16 unit.
 func unescapeText(text string) string {
 	if !strings.Contains(text, "_x") {
 		return text
 	}
 	var units []uint16
 	done := 0
-	for _, at := range escapedUnit.FindAllStringIndex(text, -1) {
-		unit, _ := strconv.ParseUint(text[at[0]+2:at[1]-1], 16, 16) // the pattern has four digits
-		units = append(append(units, utf16.Encode([]rune(text[done:at[0]]))...), uint16(unit))
-		done = at[1]
+	for _, match := range escapedUnit.FindAllStringIndex(text, -1) {
+		digits := text[match[0]+len("_x") : match[1]-len("_")]
+		unit, _ := strconv.ParseUint(digits, 16, 16) // the pattern has four digits
+		units = append(units, utf16.Encode([]rune(text[done:match[0]]))...)
+		units = append(units, uint16(unit))
+		done = match[1]
 	}
 	return string(utf16.Decode(units)) + text[done:]
 }
@@ -184,12 +195,12 @@ func readSharedTexts(part *zip.File) (sharedTexts, error) {
 	starts := []uint32{0}
 	for {
 		// Each element "si" is one shared text.
-		if _, err := p.next("si"); errors.Is(err, io.EOF) {
-			return sharedTexts{all.String(), starts}, nil
+		if _, err := p.nextStart("si"); errors.Is(err, io.EOF) {
+			return sharedTexts{all: all.String(), starts: starts}, nil
 		} else if err != nil {
 			return sharedTexts{}, err
 		}
-		c, err := p.content()
+		c, err := p.readContent()
 		if err != nil {
 			return sharedTexts{}, err
 		}
@@ -203,33 +214,35 @@ type sheet struct {
 	name         string
 	styles       []cellStyle
 	shared       sharedTexts
-	date1904     bool
+	date1904     bool // days count from 1904 instead of 1900
 	uncalculated bool // the program that wrote the workbook has not calculated its formulas
 	maxRecord    int
 
-	xml    *partReader
-	number int       // of the latest row
-	width  int       // of the widest row so far
-	first  *sheetRow // the first row, until Next returns it
-	header *header   // nil unless farm wrote the sheet
-	merged mergedCells
-	record json.RawMessage
-	marks  records.RowMarks // of the latest row
-	notes  []string
+	xml       *partReader
+	rowNumber int       // of the latest row
+	width     int       // of the widest row so far
+	firstRow  *sheetRow // the first row, until Next returns it
+	header    *header   // nil unless farm wrote the sheet
+	merged    mergedCells
+	record    json.RawMessage
+	marks     records.RowMarks // of the latest row
+	notes     []string
 }
 
 // sheetRow is a row of a sheet.
 type sheetRow struct {
-	cells []records.Cell
-	marks []mark // for each cell, what the name of its style means to farm
-	plain int    // number of stored empty cells in the style Normal, as farm writes null
+	cells     []records.Cell
+	marks     []mark // for each cell, what the name of its style means to farm
+	nullCells int    // number of stored empty cells in the style Normal, as farm writes null
 }
 
 // isUnused reports whether a row of a table with n columns has only a height, borders or colours. A
 // record that farm wrote has a cell in each column, even if all are empty.
 func (r *sheetRow) isUnused(n int) bool {
-	return r.plain < n && !slices.ContainsFunc(r.marks, func(m mark) bool { return m != mark{} }) &&
-		!slices.ContainsFunc(r.cells[:min(n, len(r.cells))], func(c records.Cell) bool { return c != null })
+	isMarked := func(m mark) bool { return m != mark{} }
+	isFilled := func(c records.Cell) bool { return c != null }
+	return r.nullCells < n && !slices.ContainsFunc(r.marks, isMarked) &&
+		!slices.ContainsFunc(r.cells[:min(n, len(r.cells))], isFilled)
 }
 
 // pad appends empty cells until the row has n.
@@ -247,7 +260,7 @@ func (s *sheet) open(part *zip.File) (err error) {
 	if s.xml, err = newPartReader(part, MaxSheetBytes); err != nil {
 		return err
 	}
-	if _, err = s.xml.next("sheetData"); err != nil {
+	if _, err = s.xml.nextStart("sheetData"); err != nil {
 		return errors.Join(damaged(err), s.Close())
 	}
 	first, err := s.readRow()
@@ -257,8 +270,8 @@ func (s *sheet) open(part *zip.File) (err error) {
 	if err != nil {
 		return errors.Join(err, s.Close())
 	}
-	if len(first.marks) == 0 || !first.marks[0].header {
-		s.first = &first
+	if len(first.marks) == 0 || !first.marks[0].isHeader {
+		s.firstRow = &first
 		return nil
 	}
 	var names []string
@@ -266,8 +279,8 @@ func (s *sheet) open(part *zip.File) (err error) {
 		names = append(names, c.Text)
 	}
 	s.header = newHeader(names)
-	if len(s.header.index) < len(names) { // a user has repeated a name
-		s.header, s.first = nil, &first
+	if len(s.header.index) < len(names) { // a user has repeated a name, so it counts as an ordinary row
+		s.header, s.firstRow = nil, &first
 	}
 	return nil
 }
@@ -295,7 +308,7 @@ func (s *sheet) Marks() records.RowMarks { return s.marks }
 // Close ends the reading.
 func (s *sheet) Close() error { return s.xml.part.Close() }
 
-func (s *sheet) note(text string) {
+func (s *sheet) addNote(text string) {
 	if !slices.Contains(s.notes, text) {
 		s.notes = append(s.notes, text)
 	}
@@ -303,119 +316,126 @@ func (s *sheet) note(text string) {
 
 // Next returns the next row.
 func (s *sheet) Next() ([]records.Cell, int, error) {
-	if first := s.first; first != nil {
-		s.first = nil
-		return first.cells, s.number, nil
+	if first := s.firstRow; first != nil {
+		s.firstRow = nil
+		return first.cells, s.rowNumber, nil
 	}
-	r, err := s.readRow()
-	for err == nil && s.header != nil && r.isUnused(len(s.header.names)) {
-		r, err = s.readRow()
+	row, err := s.readRow()
+	for err == nil && s.header != nil && row.isUnused(len(s.header.names)) {
+		row, err = s.readRow()
 	}
 	if err != nil || s.header == nil {
-		return r.cells, s.number, err
+		return row.cells, s.rowNumber, err
 	}
 	shape := records.ObjectShape
-	if len(r.marks) > 0 {
-		shape = r.marks[0].shape
+	if len(row.marks) > 0 {
+		shape = row.marks[0].shape
 	}
 	// An empty cell in one of farm's JSON styles means that the record lacks the key.
-	s.record = s.header.record(shape, r.cells[:len(s.header.names)], func(i int) bool { return r.cells[i].Kind == records.NullCell && r.marks[i].json })
-	return r.cells, s.number, nil
+	isAbsent := func(i int) bool { return row.cells[i].Kind == records.NullCell && row.marks[i].isJSON }
+	s.record = s.header.record(shape, row.cells[:len(s.header.names)], isAbsent)
+	return row.cells, s.rowNumber, nil
 }
 
 // readRow returns the next row, or io.EOF.
-func (s *sheet) readRow() (r sheetRow, err error) {
-	start, err := s.xml.next("row")
+func (s *sheet) readRow() (row sheetRow, err error) {
+	start, err := s.xml.nextStart("row")
 	if err != nil {
-		return r, err
+		return row, err
 	}
-	number := s.number + 1
+	number := s.rowNumber + 1
 	if text := attribute(start, "r"); text != "" {
 		number, _ = strconv.Atoi(text) // 0 is refused below
 	}
-	if number <= s.number || number > lastRow {
-		return r, damaged(fmt.Errorf("row %d follows row %d", number, s.number))
+	if number <= s.rowNumber || number > lastRow {
+		return row, damaged(fmt.Errorf("row %d follows row %d", number, s.rowNumber))
 	}
-	s.number = number
+	s.rowNumber = number
 	hidden, level := attribute(start, "hidden"), attribute(start, "outlineLevel")
 	isInGroup := level != "" && level != "0" // a collapsed group only saves space
 	s.marks = records.RowMarks{IsHidden: (hidden == "1" || hidden == "true") && !isInGroup}
-	for column, size := 0, 0; ; {
+	column, size := 0, 0
+	for {
 		token, err := s.xml.token()
 		if err != nil {
-			return r, damaged(err)
+			return row, damaged(err)
 		}
 		switch t := token.(type) {
-		case xml.EndElement:
-			s.width = max(s.width, len(r.cells))
-			r.pad(s.width)
-			return r, s.merged.fill(&r, number)
+		case xml.EndElement: // of the row
+			s.width = max(s.width, len(row.cells))
+			row.pad(s.width)
+			return row, s.merged.fill(&row, number)
 		case xml.StartElement:
 			if t.Name.Local != "c" {
-				_, err = s.xml.text()
-			} else if column, err = s.readCell(&r, t, column+1); err == nil && len(r.cells) == column {
-				size += len(r.cells[column-1].Text)
+				if _, err := s.xml.readText(); err != nil { // skips the element
+					return row, err
+				}
+				continue
+			}
+			if column, err = s.readCell(&row, t, column+1); err != nil {
+				return row, err
+			}
+			if wasAdded := len(row.cells) == column; wasAdded {
+				size += len(row.cells[column-1].Text)
 			}
 		}
-		if err != nil {
-			return r, err
-		}
 		if size > s.maxRecord {
-			return r, fmt.Errorf("has more than %d bytes in row %d: %w", s.maxRecord, s.number, records.ErrLimit)
+			return row, fmt.Errorf("has more than %d bytes in row %d: %w", s.maxRecord, s.rowNumber, records.ErrLimit)
 		}
 	}
 }
 
 // readCell adds a cell to a row, unless it is empty and has no mark. It returns the column of the
-// cell, from 1, which is next if the cell does not name one.
-func (s *sheet) readCell(r *sheetRow, start xml.StartElement, next int) (column int, err error) {
-	column = next
+// cell, from 1. A cell without a position is in nextColumn.
+func (s *sheet) readCell(row *sheetRow, start xml.StartElement, nextColumn int) (column int, err error) {
+	column = nextColumn
 	if name := attribute(start, "r"); name != "" {
 		if column, _, err = positionOf(name); err != nil {
 			return 0, damaged(err)
 		}
 	}
-	if column < next || column > records.MaxColumns {
-		return 0, damaged(fmt.Errorf("column %d follows column %d in row %d", column, next-1, s.number))
+	if column < nextColumn || column > records.MaxColumns {
+		return 0, damaged(fmt.Errorf("column %d follows column %d in row %d", column, nextColumn-1, s.rowNumber))
 	}
 	var style cellStyle
 	// The attribute "s" is the number of the style; without it, that is 0.
 	if i, _ := strconv.Atoi(attribute(start, "s")); i >= 0 && i < len(s.styles) {
 		style = s.styles[i]
 	}
-	stored, err := s.xml.content()
+	stored, err := s.xml.readContent()
 	if err != nil {
 		return 0, err
 	}
-	kind, text, formula := attribute(start, "t"), stored.text, stored.hasFormula
+	kind, text := attribute(start, "t"), stored.text
 	// Libraries that cannot calculate store no value, or 0 and the request for a calculation.
 	isEmpty := !stored.hasValue || (text == "" && kind != "str")
 	isPlaceholder := text == "0" && s.uncalculated
-	if formula && (isEmpty || isPlaceholder) {
-		return 0, fmt.Errorf("has a formula without a value in cell %s%d; farm calculates nothing, so open the workbook in a spreadsheet and save it", columnLetters(column), s.number)
+	if stored.hasFormula && (isEmpty || isPlaceholder) {
+		return 0, fmt.Errorf("has a formula without a value in cell %s%d; farm calculates nothing, so open the workbook in a spreadsheet and save it", columnLetters(column), s.rowNumber)
 	}
-	if formula {
+	if stored.hasFormula {
 		s.marks.IsStale = s.uncalculated
-		s.marks.IsTotal = s.marks.IsTotal || isTotal(stored.formula, column, s.number)
+		s.marks.IsTotal = s.marks.IsTotal || isTotal(stored.formula, column, s.rowNumber)
 	}
-	c, err := s.cellOf(kind, text, style)
+	cell, err := s.cellOf(kind, text, style)
 	if err != nil {
-		return 0, damaged(fmt.Errorf("row %d, column %d: %w", s.number, column, err))
+		return 0, damaged(fmt.Errorf("row %d, column %d: %w", s.rowNumber, column, err))
 	}
-	if style.mark.duration {
-		c = writtenDuration(c)
+	if style.mark.isDuration {
+		cell = writtenDuration(cell)
 	}
-	if c.Kind != records.NullCell || style.mark != (mark{}) {
-		r.pad(column - 1)
-		r.cells, r.marks = append(r.cells, c), append(r.marks, style.mark)
+	if cell.Kind != records.NullCell || style.mark != (mark{}) {
+		row.pad(column - 1)
+		row.cells, row.marks = append(row.cells, cell), append(row.marks, style.mark)
 	} else if attribute(start, "s") == "0" {
-		r.plain++
+		row.nullCells++
 	}
 	return column, nil
 }
 
 // writtenDuration returns the nanoseconds of a cell into which farm has written a duration. A plain
-// number there comes from the user, so it becomes a text, which lacks a unit.
+// number there comes from the user, and must not count as nanoseconds. So it becomes a text, which
+// is no valid duration because it lacks a unit.
 func writtenDuration(c records.Cell) records.Cell {
 	if c.Kind == records.NumberCell && c.Text != "0" {
 		return records.Cell{Text: c.Text}
@@ -430,7 +450,8 @@ func writtenDuration(c records.Cell) records.Cell {
 // text, "b" for a bool, "d" for a date in ISO 8601, and "" or "n" for a number.
 func (s *sheet) cellOf(kind, text string, style cellStyle) (records.Cell, error) {
 	switch {
-	case kind == "inlineStr", kind == "str", kind == "e": // e is an error such as #N/A
+	case kind == "inlineStr", kind == "str", kind == "e": // a text, that of a formula, or an error such as #N/A
+		return styledText(text, style), nil
 	case text == "":
 		return null, nil
 	case kind == "s":
@@ -438,7 +459,7 @@ func (s *sheet) cellOf(kind, text string, style cellStyle) (records.Cell, error)
 		if err != nil || i < 0 || i >= len(s.shared.starts)-1 {
 			return null, fmt.Errorf("there is no shared text %.20q", text)
 		}
-		text = s.shared.all[s.shared.starts[i]:s.shared.starts[i+1]]
+		return styledText(s.shared.all[s.shared.starts[i]:s.shared.starts[i+1]], style), nil
 	case kind == "b":
 		v, err := strconv.ParseBool(strings.TrimSpace(text))
 		return boolCell(v), err
@@ -447,12 +468,17 @@ func (s *sheet) cellOf(kind, text string, style cellStyle) (records.Cell, error)
 	default:
 		return s.numberOf(strings.TrimSpace(text), style)
 	}
-	if style.mark.json {
+}
+
+// styledText returns the cell for a text. In one of farm's JSON styles, that is the value that the
+// text encodes.
+func styledText(text string, style cellStyle) records.Cell {
+	if style.mark.isJSON {
 		if c, ok := jsonCell([]byte(text)); ok {
-			return c, nil
+			return c
 		}
 	}
-	return records.Cell{Text: text}, nil
+	return records.Cell{Text: text}
 }
 
 // The numbers of the first and the last day that are dates. Excel shows none before 1900, but other
@@ -462,52 +488,65 @@ const (
 	lastDay  = 2_958_465
 )
 
-// numberOf returns a stored number as a number, date or time. Times are rounded to milliseconds,
-// the precision of a spreadsheet.
+// numberOf returns a stored number as a number, date, time or duration, depending on its style.
 func (s *sheet) numberOf(text string, style cellStyle) (records.Cell, error) {
 	f, err := strconv.ParseFloat(text, 64)
 	if err != nil {
 		return null, fmt.Errorf("%.40q is not a number", text)
 	}
-	as := style.display
-	isTooEarly := f < firstDay && as != asDuration
-	// The negated comparison is also true for NaN.
-	if as == asNumber || !(math.Abs(f) < lastDay+1) || isTooEarly {
-		if as != asNumber {
-			s.note("the sheet has a date outside the years 1 to 9999, and farm reads it as the stored number")
-		}
-		c := floatCell(f, 64)
-		if !strings.ContainsAny(text, ".eE") && json.Valid([]byte(text)) {
-			c = numberCell(text) // a whole number may have more digits than a float
-		}
-		if s.header != nil && text == c.Text+wholeFloatEnd { // as a command has printed it
-			c.Text = text
-		}
-		if style.digits != nil {
-			c.Shown = style.digits.show(c.Text)
-		}
-		return c, nil
+	if style.display == asNumber {
+		return s.plainNumber(f, text, style), nil
 	}
+	isInRange := math.Abs(f) < lastDay+1 // false for NaN
+	isTooEarly := f < firstDay && style.display != asDuration
+	if !isInRange || isTooEarly {
+		s.addNote("the sheet has a date outside the years 1 to 9999, and farm reads it as the stored number")
+		return s.plainNumber(f, text, style), nil
+	}
+	return s.timeOfDays(f, style.display), nil
+}
+
+// plainNumber returns the cell for the number f, which the sheet stores as text.
+func (s *sheet) plainNumber(f float64, text string, style cellStyle) records.Cell {
+	c := floatCell(f, 64)
+	if !strings.ContainsAny(text, ".eE") && json.Valid([]byte(text)) {
+		c = numberCell(text) // a whole number may have more digits than a float
+	}
+	if s.header != nil && text == c.Text+wholeFloatEnd { // farm wrote it as a command had printed it
+		c.Text = text
+	}
+	if style.digits != nil {
+		c.Shown = style.digits.show(c.Text)
+	}
+	return c
+}
+
+// timeOfDays returns the date, time or duration for a number of days. It rounds to milliseconds,
+// the precision of a spreadsheet.
+func (s *sheet) timeOfDays(f float64, shownAs display) records.Cell {
 	const day = 24 * time.Hour
 	ms := int64(math.Round(math.Abs(f) * float64(day.Milliseconds())))
-	days, clock := ms/day.Milliseconds(), time.Duration(ms%day.Milliseconds())*time.Millisecond
+	days := ms / day.Milliseconds()
+	clock := time.Duration(ms%day.Milliseconds()) * time.Millisecond
 	moment := dateOf(int(days), s.date1904).Add(clock)
-	switch {
-	case as == asDuration, as == asClock && days == 0:
+	if shownAs == asDuration || (shownAs == asClock && days == 0) {
 		sign := ""
 		if f < 0 {
 			sign = "-"
 		}
-		return records.Cell{Text: fmt.Sprintf("%s%02d%s", sign, days*24+int64(moment.Hour()), moment.Format(clockLayout)[2:])}, nil
-	case f < 0:
+		hours := days*24 + int64(moment.Hour())
+		afterHours := moment.Format(clockLayout)[len("15"):]
+		return records.Cell{Text: fmt.Sprintf("%s%02d%s", sign, hours, afterHours)}
+	}
+	if f < 0 {
 		moment = dateOf(-int(days), s.date1904).Add(-clock)
 	}
-	if as == asDate && clock == 0 {
-		return timeCell(moment.Format(dateLayout)), nil
+	if shownAs == asDate && clock == 0 {
+		return timeCell(moment.Format(dateLayout))
 	}
 	c := timeCell(moment.Format(dateTimeLayout))
-	if as == asClock {
+	if shownAs == asClock {
 		c.Shown = moment.Format(clockLayout)
 	}
-	return c, nil
+	return c
 }

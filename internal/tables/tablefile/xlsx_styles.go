@@ -8,15 +8,18 @@ import (
 	"farm/internal/tables/records"
 )
 
+// A cell refers to a style by its number. The style tells the reader two things: its number format
+// says whether a number is a date or time (display), and its name can carry a mark of farm.
+
 // mark is the information that farm stores in the named style of a cell, so that it can restore the
 // original record from a row. A spreadsheet keeps the style with its cell when the user sorts or
 // edits the sheet.
 type mark struct {
-	header bool
-	shape  records.Shape // of the record in this row
-	json   bool          // a text is JSON, and an empty cell is absent from its record
+	isHeader bool
+	shape    records.Shape // of the record in this row
+	isJSON   bool          // a text is JSON, and an empty cell is absent from its record
 
-	duration bool // a text such as 1m30s stands for its nanoseconds
+	isDuration bool // a text such as 1m30s stands for its nanoseconds
 }
 
 // namedStyle is a style of farm's workbooks. Its name is part of the file format.
@@ -28,16 +31,16 @@ type namedStyle struct {
 // namedStyles are the styles of farm's workbooks. The index is the number of the style.
 var namedStyles = []namedStyle{
 	{"Normal", mark{}},
-	{"farm header", mark{header: true}},
-	{"farm JSON", mark{json: true}},
+	{"farm header", mark{isHeader: true}},
+	{"farm JSON", mark{isJSON: true}},
 	{"farm list", mark{shape: records.ListShape}},
-	{"farm list JSON", mark{shape: records.ListShape, json: true}},
+	{"farm list JSON", mark{shape: records.ListShape, isJSON: true}},
 	{"farm value", mark{shape: records.ValueShape}},
-	{"farm value JSON", mark{shape: records.ValueShape, json: true}},
-	{"farm null", mark{shape: records.NullShape, json: true}},
-	{"farm duration", mark{duration: true}},
-	{"farm list duration", mark{shape: records.ListShape, duration: true}},
-	{"farm value duration", mark{shape: records.ValueShape, duration: true}},
+	{"farm value JSON", mark{shape: records.ValueShape, isJSON: true}},
+	{"farm null", mark{shape: records.NullShape, isJSON: true}},
+	{"farm duration", mark{isDuration: true}},
+	{"farm list duration", mark{shape: records.ListShape, isDuration: true}},
+	{"farm value duration", mark{shape: records.ValueShape, isDuration: true}},
 }
 
 // style returns the number of the style for a mark.
@@ -71,7 +74,7 @@ type styleList struct {
 	} `xml:"numFmts>numFmt"`
 	Cells []struct {
 		Format *int `xml:"numFmtId,attr"`
-		Base   *int `xml:"xfId,attr"`
+		Base   *int `xml:"xfId,attr"` // that of the entry in Named on which the style builds
 	} `xml:"cellXfs>xf"`
 	Named []struct {
 		Name string `xml:"name,attr"`
@@ -131,6 +134,7 @@ func displayOf(code string) display {
 		return asDuration
 	}
 	code = formatBrackets.ReplaceAllString(code, "")
+	// An m means minutes next to hours or seconds, and otherwise months.
 	date, clock := strings.ContainsAny(code, "yd"), strings.ContainsAny(code, "hs")
 	switch {
 	case date && clock:

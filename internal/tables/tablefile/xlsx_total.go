@@ -19,23 +19,24 @@ var tableTotal = sync.OnceValue(func() *regexp.Regexp {
 // isTotal reports whether the formula of a cell combines several cells above it, and uses no
 // others.
 func isTotal(formula string, column, row int) bool {
-	if strings.Contains(formula, "[") {
+	if strings.Contains(formula, "[") { // it names a column of an Excel table
 		return tableTotal().MatchString(formula)
 	}
-	// Most formulas name a cell of their own row or of another sheet, or none of their own column.
+	// Spare most formulas the regular expression: they name another sheet (with "!"), or no cell
+	// of their own column.
 	if strings.Contains(formula, "!") || !strings.Contains(formula, columnLetters(column)) {
 		return false
 	}
-	rows := map[int]bool{}
+	usedRows := map[int]bool{}
 	for _, name := range cellName().FindAllString(formula, -1) {
-		c, r, err := positionOf(name)
-		if err != nil {
+		usedColumn, usedRow, err := positionOf(name)
+		if err != nil { // such as a function
 			continue
 		}
-		if c != column || r >= row {
+		if usedColumn != column || usedRow >= row {
 			return false
 		}
-		rows[r] = true
+		usedRows[usedRow] = true
 	}
-	return len(rows) > 1
+	return len(usedRows) > 1
 }

@@ -15,6 +15,10 @@ import (
 	"farm/internal/tables/records"
 )
 
+// This file writes a table as a workbook, which is a zip archive of XML files, called parts. All
+// parts but the sheet are always the same (fixedParts). sheetWriter streams the sheet, and gives
+// each cell a style whose mark lets farm restore the records; see xlsx_styles.go.
+
 // Limits of a sheet. Excel sets the first two.
 const (
 	// MaxSheetRows is the largest number of records in a sheet, below its header.
@@ -60,18 +64,18 @@ func WriteXLSX(to io.Writer, t *records.Table) (Changes, error) {
 		return Changes{}, err
 	}
 	archive := zip.NewWriter(to)
-	w := &sheetWriter{table: t}
-	for _, p := range append(frameParts(), part{name: sheetPart}) {
-		out, err := archive.Create(p.name)
-		if err == nil {
-			_, err = io.WriteString(out, xmlHeader+p.content)
-		}
-		if err == nil && p.name == sheetPart {
-			err = w.sheet(bufio.NewWriter(out))
-		}
-		if err != nil {
+	for _, p := range fixedParts() {
+		if _, err := p.create(archive); err != nil {
 			return Changes{}, err
 		}
+	}
+	out, err := part{name: sheetPart}.create(archive)
+	if err != nil {
+		return Changes{}, err
+	}
+	w := &sheetWriter{table: t}
+	if err := w.writeSheet(bufio.NewWriter(out)); err != nil {
+		return Changes{}, err
 	}
 	return w.changes, archive.Close()
 }
@@ -79,8 +83,17 @@ func WriteXLSX(to io.Writer, t *records.Table) (Changes, error) {
 // part is a file in the archive of a workbook.
 type part struct{ name, content string }
 
-// frameParts returns the parts of a new workbook, except its sheet.
-func frameParts() []part {
+// create adds the part to an archive, and returns a writer for further content.
+func (p part) create(archive *zip.Writer) (io.Writer, error) {
+	out, err := archive.Create(p.name)
+	if err == nil {
+		_, err = io.WriteString(out, xmlHeader+p.content)
+	}
+	return out, err
+}
+
+// fixedParts returns the parts of a new workbook, except its sheet.
+func fixedParts() []part {
 	const (
 		types     = "application/vnd.openxmlformats-officedocument.spreadsheetml."
 		relations = schemas + "officeDocument/2006/relationships"
@@ -102,7 +115,7 @@ func frameParts() []part {
 	}
 }
 
-// The numbers of the formats that a workbook defines. The lower ones are predefined.
+// The IDs of the number formats that farm's workbooks define. The lower ones are predefined.
 const (
 	timeFormat = 164 + iota
 	wholeFloatFormat
@@ -117,11 +130,12 @@ func (m mark) styleIn(format int) int { return (1+format-timeFormat)*len(namedSt
 func stylesContent() string {
 	var bases, formats, timeFormats, floatFormats, names strings.Builder
 	for i, s := range namedStyles {
-		font, builtIn := 0, ""
-		if s.mark.header {
-			font = 1
+		const regular, bold = 0, 1 // positions in the list of fonts below
+		font, builtIn := regular, ""
+		if s.mark.isHeader {
+			font = bold
 		}
-		if i == 0 {
+		if i == 0 { // the style Normal
 			builtIn = ` builtinId="0"`
 		}
 		fmt.Fprintf(&bases, `<xf numFmtId="0" fontId="%d" fillId="0" borderId="0"/>`, font)
@@ -143,16 +157,16 @@ func stylesContent() string {
 
 // sheetWriter writes a table as the XML of a sheet.
 type sheetWriter struct {
-	table   *records.Table
-	names   []string     // of the columns
-	letters []string     // their names in the sheet: A, B, …
-	number  int          // of the current row
-	row     bytes.Buffer // its XML
-	size    int64        // of all rows
-	changes Changes
+	table     *records.Table
+	names     []string     // of the columns
+	letters   []string     // their names in the sheet: A, B, …
+	rowNumber int          // of the current row
+	row       bytes.Buffer // its XML
+	size      int64        // of all rows
+	changes   Changes
 }
 
-func (w *sheetWriter) sheet(out *bufio.Writer) error {
+func (w *sheetWriter) writeSheet(out *bufio.Writer) error {
 	names := w.table.Columns()
 	if len(names) > records.MaxColumns {
 		return fmt.Errorf("%w: a sheet holds %d columns, not %d", records.ErrLimit, records.MaxColumns, len(names))
@@ -163,7 +177,7 @@ func (w *sheetWriter) sheet(out *bufio.Writer) error {
 	}
 	fmt.Fprintf(out, `<worksheet xmlns="%s"><dimension ref="A1:%s%d"/>%s<sheetData>`, sheetSchema, w.letters[len(names)-1], w.table.Len()+1, w.widths())
 	if !w.table.IsBlank() {
-		err := w.writeRow(out, func(i int) (records.Cell, int) { return records.Cell{Text: names[i]}, mark{header: true}.style() })
+		err := w.writeRow(out, func(i int) (records.Cell, int) { return records.Cell{Text: names[i]}, mark{isHeader: true}.style() })
 		if err != nil {
 			return err
 		}
@@ -206,7 +220,7 @@ func (w *sheetWriter) cellOf(r records.TableRow, column int) (records.Cell, int)
 		return w.printedCell(column, c, mark{shape: r.Shape})
 	}
 	if text, ok := w.table.Schema(column).WithUnit(c); ok {
-		return text, mark{shape: r.Shape, duration: true}.style()
+		return text, mark{shape: r.Shape, isDuration: true}.style()
 	}
 	if c.Kind == records.TextCell && w.declares(column, records.Time) {
 		if days, ok := w.daysOf(column, c.Text); ok {
@@ -219,16 +233,19 @@ func (w *sheetWriter) cellOf(r records.TableRow, column int) (records.Cell, int)
 		c.Kind = records.JSONCell
 		w.changes.LongNumbers.add(w.names[column])
 	}
-	return c, mark{shape: r.Shape, json: c.Kind == records.JSONCell || r.Values[column] == nil}.style()
+	isAbsent := r.Values[column] == nil
+	return c, mark{shape: r.Shape, isJSON: c.Kind == records.JSONCell || isAbsent}.style()
 }
 
-// printedCell is cellOf for a number that a command has printed.
+// printedCell is cellOf for a number that a command has printed. c holds the number as text, and
+// stays text if a spreadsheet would change it.
 func (w *sheetWriter) printedCell(column int, c records.Cell, m mark) (records.Cell, int) {
+	const isFloat = false // an output has no declared type
 	isWholeFloat := strings.HasSuffix(c.Text, wholeFloatEnd)
 	switch {
 	case needsLastZero(c.Text):
 		w.changes.LastZeros++
-	case !fitsSheet(c.Text, false):
+	case !fitsSheet(c.Text, isFloat):
 		w.changes.LongNumbers.add(w.names[column])
 	case isWholeFloat:
 		return numberCell(c.Text), m.styleIn(wholeFloatFormat)
@@ -242,12 +259,13 @@ func (w *sheetWriter) printedCell(column int, c records.Cell, m mark) (records.C
 // all spreadsheets can show. They disagree about the days before March 1900.
 func (w *sheetWriter) daysOf(column int, text string) (days string, ok bool) {
 	const (
-		firstDay = 61 // 1 March 1900
-		day      = 24 * time.Hour
+		firstCommonDay = 61 // 1 March 1900
+		day            = 24 * time.Hour
+		from1904       = false
 	)
 	t, err := time.Parse(time.RFC3339, text)
-	n := float64(t.UnixMilli()-dateOf(0, false).UnixMilli()) / float64(day.Milliseconds())
-	if err != nil || n < firstDay || n >= lastDay+1 {
+	n := float64(t.UnixMilli()-dateOf(0, from1904).UnixMilli()) / float64(day.Milliseconds())
+	if err != nil || n < firstCommonDay || n >= lastDay+1 {
 		return "", false
 	}
 	w.changes.countTime(w.names[column], t, time.Millisecond)
@@ -258,16 +276,17 @@ func (w *sheetWriter) daysOf(column int, text string) (days string, ok bool) {
 // ID, so all its digits must be visible.
 func fitsSheet(number string, isFloat bool) bool {
 	_, exact := exactFloat(number)
-	return exact && (isFloat || strings.ContainsAny(number, ".eE") || len(significant(number)) <= excelDigits)
+	return exact && (isFloat || strings.ContainsAny(number, ".eE") || len(significantDigits(number)) <= excelDigits)
 }
 
+// writeRow writes the next row. The function cell gives the value and the style of each column.
 func (w *sheetWriter) writeRow(out io.Writer, cell func(column int) (c records.Cell, style int)) error {
-	w.number++
+	w.rowNumber++
 	w.row.Reset()
-	fmt.Fprintf(&w.row, `<row r="%d">`, w.number)
+	fmt.Fprintf(&w.row, `<row r="%d">`, w.rowNumber)
 	for i, letters := range w.letters {
 		c, style := cell(i)
-		fmt.Fprintf(&w.row, `<c r="%s%d" s="%d"`, letters, w.number, style)
+		fmt.Fprintf(&w.row, `<c r="%s%d" s="%d"`, letters, w.rowNumber, style)
 		switch {
 		case c.Kind == records.NullCell:
 			w.row.WriteString(`/>`)
@@ -279,7 +298,7 @@ func (w *sheetWriter) writeRow(out io.Writer, cell func(column int) (c records.C
 			w.row.WriteString(` t="b"><v>0</v></c>`)
 		case len(c.Text) > MaxCellChars && len(utf16.Encode([]rune(c.Text))) > MaxCellChars:
 			return fmt.Errorf("%w: the text in row %d, column %.40q, has more than the %d characters that a cell holds; .parquet and .csv have no such limit",
-				records.ErrLimit, w.number, w.names[i], MaxCellChars)
+				records.ErrLimit, w.rowNumber, w.names[i], MaxCellChars)
 		default:
 			w.row.WriteString(` t="inlineStr"><is><t xml:space="preserve">`)
 			escapeText(&w.row, c.Text)
@@ -291,7 +310,7 @@ func (w *sheetWriter) writeRow(out io.Writer, cell func(column int) (c records.C
 	const margin = 8 << 10 // for the XML around the rows, and for what the reader buffers
 	if w.row.Len() > maxRowBytes-margin || w.size > MaxSheetBytes-margin {
 		return fmt.Errorf("%w: row %d makes its XML larger than %d bytes, or that of the sheet larger than %d; .parquet and .csv have no such limit",
-			records.ErrLimit, w.number, maxRowBytes, int64(MaxSheetBytes))
+			records.ErrLimit, w.rowNumber, maxRowBytes, int64(MaxSheetBytes))
 	}
 	_, err := w.row.WriteTo(out)
 	return err
@@ -301,18 +320,24 @@ func (w *sheetWriter) writeRow(out io.Writer, cell func(column int) (c records.C
 // forbids.
 var escapedUnit = regexp.MustCompile(`_x[0-9A-Fa-f]{4}_`)
 
-// escapeStart matches a text that begins like such a unit. The next character may complete it.
+// escapeStart matches a text that a reader would take for an escaped unit: it ends with the
+// underscore, or with a character whose own escape begins with one.
 var escapeStart = regexp.MustCompile(`^_x[0-9A-Fa-f]{4}[_\x00-\x1f\x{fffe}\x{ffff}]`)
 
+// escapeText writes a text as the content of an XML element.
 func escapeText(out *bytes.Buffer, text string) {
 	for i, r := range text {
 		switch {
 		case r == '<', r == '>', r == '&', r == '\r':
 			fmt.Fprintf(out, "&#%d;", r)
-		case r < ' ' && r != '\t' && r != '\n', r == 0xfffe, r == 0xffff, r == '_' && escapeStart.MatchString(text[i:]):
+		case isForbiddenInXML(r), r == '_' && escapeStart.MatchString(text[i:]):
 			fmt.Fprintf(out, "_x%04X_", r)
 		default:
 			out.WriteRune(r)
 		}
 	}
+}
+
+func isForbiddenInXML(r rune) bool {
+	return (r < ' ' && r != '\t' && r != '\n' && r != '\r') || r == 0xfffe || r == 0xffff
 }

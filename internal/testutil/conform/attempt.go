@@ -14,6 +14,9 @@ import (
 	"farm/tasks"
 )
 
+// This file tests what a handler learns from its context and its tasks.Attempt, and what clients
+// see of attempts.
+
 // testContext checks that the deadline of a handler's context is the end of the attempt's time or
 // the task's deadline, whichever is earlier.
 func testContext(t *testing.T, s *suite) {
@@ -25,13 +28,13 @@ func testContext(t *testing.T, s *suite) {
 		}
 		inner, stop := context.WithTimeout(ctx, 24*time.Hour)
 		defer stop()
-		if same, _ := inner.Deadline(); !same.Equal(deadline) || tasks.FromContext(inner).Handler != name {
+		if innerDeadline, _ := inner.Deadline(); !innerDeadline.Equal(deadline) || tasks.FromContext(inner).Handler != name {
 			return 0, errors.New("a context made of it differs")
 		}
 		return time.Until(deadline), nil
 	})
 	s.serve(t, mux, tasks.WorkerOptions{Timeout: 3 * time.Hour})
-	for _, c := range []struct {
+	for _, tc := range []struct {
 		task tasks.Task
 		want time.Duration
 	}{
@@ -41,9 +44,9 @@ func testContext(t *testing.T, s *suite) {
 		{tasks.Task{Within: 2 * time.Hour}, 2 * time.Hour},
 		{tasks.Task{Deadline: time.Now().Add(30 * time.Minute)}, 30 * time.Minute},
 	} {
-		got, err := call[time.Duration](t.Context(), s.Client, name, 1, c.task)
-		if err != nil || got > c.want+time.Second || got < c.want-time.Minute {
-			t.Errorf("the handler has %v, %v; it should have %v", got, err, c.want)
+		got, err := call[time.Duration](t.Context(), s.Client, name, 1, tc.task)
+		if err != nil || got > tc.want+time.Second || got < tc.want-time.Minute {
+			t.Errorf("the handler has %v, %v; it should have %v", got, err, tc.want)
 		}
 	}
 }
@@ -53,12 +56,12 @@ func testContext(t *testing.T, s *suite) {
 func testLastFailure(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
 	var mu sync.Mutex
-	last := map[string][]bool{}
-	failures := map[string][]string{}
+	last := map[string][]bool{}       // by task: Attempt.Last in each attempt
+	failures := map[string][]string{} // by task: the calls of the function from OnLastFailure
 	handleFunc(mux, name, func(ctx context.Context, how string) error {
-		a := tasks.FromContext(ctx)
+		attempt := tasks.FromContext(ctx)
 		mu.Lock()
-		last[a.Task] = append(last[a.Task], a.Last)
+		last[attempt.Task] = append(last[attempt.Task], attempt.Last)
 		mu.Unlock()
 		switch {
 		case how == "panic":
@@ -68,22 +71,22 @@ func testLastFailure(t *testing.T, s *suite) {
 		case how == "timeout":
 			<-ctx.Done()
 			return context.Cause(ctx)
-		case how == "snooze" && a.Number == 1:
+		case how == "snooze" && attempt.Number == 1:
 			return tasks.Snooze(0)
-		case how == "recovers" && !a.Last:
+		case how == "recovers" && !attempt.Last:
 			return errors.New("broken")
 		case how == "fails":
 			return errors.New("broken")
 		}
 		return nil
 	}, tasks.OnLastFailure(func(ctx context.Context, input json.RawMessage, err error) {
-		a := tasks.FromContext(ctx)
+		attempt := tasks.FromContext(ctx)
 		mu.Lock()
 		defer mu.Unlock()
-		failures[a.Task] = append(failures[a.Task], fmt.Sprint(a.Number, string(input), err != nil, ctx.Err()))
+		failures[attempt.Task] = append(failures[attempt.Task], fmt.Sprint(attempt.Number, string(input), err != nil, ctx.Err()))
 	}))
 	s.serve(t, mux, tasks.WorkerOptions{})
-	for _, c := range []struct {
+	for _, tc := range []struct {
 		how     string
 		options tasks.Task
 		last    []bool // Attempt.Last in each attempt
@@ -99,19 +102,19 @@ func testLastFailure(t *testing.T, s *suite) {
 		{"snooze", tasks.Task{}, []bool{true, true}, 0},
 		{"succeeds", tasks.Task{}, []bool{true}, 0},
 	} {
-		c.options.ID = tasks.NewID()
-		_, err := call[any](t.Context(), s.Client, name, c.how, c.options)
+		tc.options.ID = tasks.NewID()
+		_, err := call[any](t.Context(), s.Client, name, tc.how, tc.options)
 		mu.Lock()
-		if got := last[c.options.ID]; !slices.Equal(got, c.last) {
-			t.Errorf("%s: the attempts were told %v, not %v", c.how, got, c.last)
+		if got := last[tc.options.ID]; !slices.Equal(got, tc.last) {
+			t.Errorf("%s: the attempts were told %v, not %v", tc.how, got, tc.last)
 		}
 		var want []string
-		if c.failed > 0 {
+		if tc.failed > 0 {
 			// The function has recorded the attempt, the input, err != nil and ctx.Err().
-			want = []string{fmt.Sprint(c.failed, `"`+c.how+`"`, true, nil)}
+			want = []string{fmt.Sprint(tc.failed, `"`+tc.how+`"`, true, nil)}
 		}
-		if got := failures[c.options.ID]; !slices.Equal(got, want) || (err != nil) != (c.failed > 0) {
-			t.Errorf("%s: the function ran for %q, not %q; the task ended with %v", c.how, got, want, err)
+		if got := failures[tc.options.ID]; !slices.Equal(got, want) || (err != nil) != (tc.failed > 0) {
+			t.Errorf("%s: the function ran for %q, not %q; the task ended with %v", tc.how, got, want, err)
 		}
 		mu.Unlock()
 	}
@@ -123,22 +126,22 @@ func testAfterResults(t *testing.T, s *suite) {
 	handle(mux, name, func(ctx context.Context, n int) (int, error) {
 		others, err := tasks.FromContext(ctx).After(ctx)
 		for _, other := range others {
-			var x int
-			if err := other.Decode(&x); err != nil {
+			var result int
+			if err := other.Decode(&result); err != nil {
 				return 0, err
 			}
-			n = 10*n + x // the results 1, 2 and 3 give 123
+			n = 10*n + result // the results 1, 2 and 3 give 123
 		}
 		return n, err
 	})
 	s.serve(t, mux, tasks.WorkerOptions{})
 	var after []string
 	for i := range 3 {
-		h, err := submit(t.Context(), s.Client, name, i+1, tasks.Task{})
+		submitted, err := submit(t.Context(), s.Client, name, i+1, tasks.Task{})
 		if err != nil {
 			t.Fatal(err)
 		}
-		after = append(after, h.ID)
+		after = append(after, submitted.ID)
 	}
 	if got, err := call[int](t.Context(), s.Client, name, 0, tasks.Task{After: after}); err != nil || got != 123 {
 		t.Errorf("got %d, %v", got, err)
@@ -212,16 +215,16 @@ func testParent(t *testing.T, s *suite) {
 // none.
 func testScheduledTime(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
-	told := make(chan time.Time, 1000)
+	scheduledTimes := make(chan time.Time, 1000)
 	handleFunc(mux, name, func(ctx context.Context, _ int) error {
-		told <- tasks.FromContext(ctx).Scheduled
+		scheduledTimes <- tasks.FromContext(ctx).Scheduled
 		return nil
 	})
 	s.serve(t, mux, tasks.WorkerOptions{})
 	if _, err := call[any](t.Context(), s.Client, name, 1, tasks.Task{}); err != nil {
 		t.Fatal(err)
 	}
-	if at := receive(t, "a task of a client", told); !at.IsZero() {
+	if at := receive(t, "a task of a client", scheduledTimes); !at.IsZero() {
 		t.Errorf("a task of a client is for %v", at)
 	}
 	schedule := tasks.Schedule{Name: "dots.in." + tasks.NewID(), Spec: "@every 1s", Task: tasks.Task{Handler: name, Input: json.RawMessage("1")}}
@@ -229,8 +232,9 @@ func testScheduledTime(t *testing.T, s *suite) {
 		t.Fatal(err)
 	}
 	defer func() { _ = s.RemoveSchedule(context.WithoutCancel(t.Context()), schedule.Name) }()
-	first, second := receive(t, "the first", told), receive(t, "the second", told)
-	if first.IsZero() || second.Sub(first) < time.Second || second.Sub(first)%time.Second != 0 || time.Since(first).Abs() > time.Hour {
+	first, second := receive(t, "the first", scheduledTimes), receive(t, "the second", scheduledTimes)
+	gap := second.Sub(first) // whole seconds, because the times are those of the schedule
+	if first.IsZero() || gap < time.Second || gap%time.Second != 0 || time.Since(first).Abs() > time.Hour {
 		t.Errorf("the tasks are for %v and %v", first, second)
 	}
 }
@@ -238,37 +242,41 @@ func testScheduledTime(t *testing.T, s *suite) {
 // testManyWatches watches more tasks at once than an HTTP/2 connection has streams by default.
 func testManyWatches(t *testing.T, s *suite) {
 	const watches = 1100
-	h, err := s.Submit(t.Context(), tasks.Task{Handler: newHandlerName(), Input: json.RawMessage("1"), Delay: time.Hour})
+	submitted, err := s.Submit(t.Context(), tasks.Task{Handler: newHandlerName(), Input: json.RawMessage("1"), Delay: time.Hour})
 	if err != nil {
 		t.Fatal(err)
 	}
-	var all, begun sync.WaitGroup
-	ends := make(chan error, watches)
+	var watchers, begun sync.WaitGroup
+	endErrs := make(chan error, watches)
 	for range watches {
 		begun.Add(1)
-		all.Go(func() {
-			first, end := true, errors.New("the watch ended without the task")
-			for e, err := range h.Watch(t.Context()) {
+		watchers.Go(func() {
+			first := true
+			endErr := errors.New("the watch ended without the task")
+			for event, err := range submitted.Watch(t.Context()) {
 				if first {
 					first = false
 					begun.Done()
 				}
-				if err != nil || e.Task != nil {
-					end = err
+				if err != nil || event.Task != nil {
+					endErr = err
 				}
 			}
-			ends <- end
+			endErrs <- endErr
 		})
 	}
-	there := make(chan struct{})
-	go func() { begun.Wait(); close(there) }()
-	receive(t, "all watches tell the state", there)
-	if _, err := h.Cancel(t.Context()); err != nil {
+	allBegun := make(chan struct{})
+	go func() {
+		begun.Wait()
+		close(allBegun)
+	}()
+	receive(t, "all watches tell the state", allBegun)
+	if _, err := submitted.Cancel(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	all.Wait()
+	watchers.Wait()
 	for range watches {
-		if err := <-ends; err != nil {
+		if err := <-endErrs; err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -287,26 +295,26 @@ func testEarlier(t *testing.T, s *suite) {
 		return nil
 	})
 	s.serve(t, mux, tasks.WorkerOptions{})
-	h, err := submit(t.Context(), s.Client, name, 1, tasks.Task{Retries: 2, Backoff: -1})
+	submitted, err := submit(t.Context(), s.Client, name, 1, tasks.Task{Retries: 2, Backoff: -1})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := h.Wait(t.Context()); err == nil {
+	if _, err := submitted.Wait(t.Context()); err == nil {
 		t.Fatal("the task succeeded in its third attempt")
 	}
-	if _, err := s.Retry(t.Context(), h.ID); err != nil {
+	if _, err := s.Retry(t.Context(), submitted.ID); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := h.Wait(t.Context()); err != nil {
+	if _, err := submitted.Wait(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	i, err := h.Get(t.Context())
-	if err != nil || i.Stdout != "output 4" || len(i.Earlier) != 3 {
-		t.Fatalf("%+v, %v", i, err)
+	info, err := submitted.Get(t.Context())
+	if err != nil || info.Stdout != "output 4" || len(info.Earlier) != 3 {
+		t.Fatalf("%+v, %v", info, err)
 	}
-	for n, e := range i.Earlier {
-		if e.Number != n+1 || e.Stdout != fmt.Sprint("output ", n+1) || e.Error == nil || e.Error.Message != fmt.Sprint("error ", n+1) {
-			t.Errorf("attempt %d is kept as %+v", n+1, e)
+	for i, earlier := range info.Earlier {
+		if earlier.Number != i+1 || earlier.Stdout != fmt.Sprint("output ", i+1) || earlier.Error == nil || earlier.Error.Message != fmt.Sprint("error ", i+1) {
+			t.Errorf("attempt %d is kept as %+v", i+1, earlier)
 		}
 	}
 }

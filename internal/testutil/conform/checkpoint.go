@@ -22,22 +22,24 @@ func testCheckpoint(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
 	attempts := make(chan *tasks.Attempt, 5)
 	handle(mux, name, func(ctx context.Context, _ int) (string, error) {
-		a := tasks.FromContext(ctx)
-		// Only attempt 1 begins with -Inf, which must survive.
-		p := progress{Inf: math.Inf(a.Number - 2)}
-		if found, err := a.LoadCheckpoint(ctx, &p); err != nil || found != (a.Number > 1) {
+		attempt := tasks.FromContext(ctx)
+		// Attempt 1 begins with -Inf, and the others with +Inf. So the result has -Inf only if the
+		// checkpoints keep a value that JSON lacks.
+		p := progress{Inf: math.Inf(attempt.Number - 2)}
+		if found, err := attempt.LoadCheckpoint(ctx, &p); err != nil || found != (attempt.Number > 1) {
 			return "", tasks.DoNotRetry(fmt.Errorf("found %v: %w", found, err))
 		}
-		if len(p.steps) == 2 {
-			attempts <- a
-			<-ctx.Done() // the last checkpoint follows the cancellation
+		if len(p.steps) == 2 { // the third attempt, which the test cancels
+			attempts <- attempt
+			<-ctx.Done() // it saves its checkpoint after the cancellation
 		}
-		p.steps = append(p.steps, a.Number)
-		if err := a.SaveCheckpoint(context.WithoutCancel(ctx), p); err != nil {
+		p.steps = append(p.steps, attempt.Number)
+		if err := attempt.SaveCheckpoint(context.WithoutCancel(ctx), p); err != nil {
 			return "", tasks.DoNotRetry(err)
 		}
 		// The four attempts end differently: with an error, a snooze, a cancellation and a success.
-		return fmt.Sprint(p), []error{errors.New("broken"), tasks.Snooze(0), ctx.Err(), nil}[len(p.steps)-1]
+		ends := []error{errors.New("broken"), tasks.Snooze(0), ctx.Err(), nil}
+		return fmt.Sprint(p), ends[len(p.steps)-1]
 	})
 	s.serve(t, mux, tasks.WorkerOptions{Grace: time.Minute})
 	task, err := s.Submit(t.Context(), tasks.Task{ID: name, Handler: name, Retries: 1, Backoff: -1})
@@ -45,8 +47,8 @@ func testCheckpoint(t *testing.T, s *suite) {
 		t.Fatal(err)
 	}
 	third := receive(t, "the third attempt", attempts)
-	if i, err := s.Get(t.Context(), name); err != nil || i.CheckpointBytes == 0 || i.CheckpointSaved.Before(i.Submitted) {
-		t.Fatalf("%+v, %v", i, err)
+	if info, err := s.Get(t.Context(), name); err != nil || info.CheckpointBytes == 0 || info.CheckpointSaved.Before(info.Submitted) {
+		t.Fatalf("%+v, %v", info, err)
 	}
 	if _, err := s.Cancel(t.Context(), name); err != nil {
 		t.Fatal(err)
@@ -60,11 +62,11 @@ func testCheckpoint(t *testing.T, s *suite) {
 	if _, err := s.Retry(t.Context(), name); err != nil {
 		t.Fatal(err)
 	}
-	if i, err := s.Wait(t.Context(), name); err != nil || string(i.Value) != `"{[1 2 3 4] -Inf}"` {
-		t.Fatalf("%+v, %v", i, err)
+	if info, err := s.Wait(t.Context(), name); err != nil || string(info.Value) != `"{[1 2 3 4] -Inf}"` {
+		t.Fatalf("%+v, %v", info, err)
 	}
-	if i, err := s.Get(t.Context(), name); err != nil || i.CheckpointBytes != 0 || !i.CheckpointSaved.IsZero() {
-		t.Errorf("after the success: %+v, %v", i, err)
+	if info, err := s.Get(t.Context(), name); err != nil || info.CheckpointBytes != 0 || !info.CheckpointSaved.IsZero() {
+		t.Errorf("after the success: %+v, %v", info, err)
 	}
 }
 
@@ -72,41 +74,43 @@ func testCheckpoint(t *testing.T, s *suite) {
 func testCheckpointLimits(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
 	handleFunc(mux, name, func(ctx context.Context, _ int) error {
-		a := tasks.FromContext(ctx)
+		attempt := tasks.FromContext(ctx)
+		// check expects the error want, which can be nil, with a message that contains text.
 		check := func(err, want error, text string) {
-			if !errors.Is(err, want) || err != nil && !strings.Contains(err.Error(), text) {
+			if !errors.Is(err, want) || (err != nil && !strings.Contains(err.Error(), text)) {
 				t.Errorf("got %v, want %v %s", err, want, text)
 			}
 		}
 		// 16 bytes are left for the encoding.
 		largest, loaded := strings.Repeat("x", tasks.MaxCheckpoint-16), ""
-		check(a.SaveCheckpoint(ctx, largest), nil, "")
-		check(a.SaveCheckpoint(ctx, strings.Repeat("x", tasks.MaxCheckpoint)), tasks.ErrLimit, "1048576 bytes")
-		check(a.SaveCheckpoint(ctx, func() {}), tasks.ErrInvalid, "func")
-		_, err := a.LoadCheckpoint(ctx, new(int))
+		check(attempt.SaveCheckpoint(ctx, largest), nil, "")
+		check(attempt.SaveCheckpoint(ctx, strings.Repeat("x", tasks.MaxCheckpoint)), tasks.ErrLimit, "1048576 bytes")
+		check(attempt.SaveCheckpoint(ctx, func() {}), tasks.ErrInvalid, "func")
+		_, err := attempt.LoadCheckpoint(ctx, new(int))
 		check(err, tasks.ErrInvalid, "type int")
-		if _, err := a.LoadCheckpoint(ctx, &loaded); err != nil || loaded != largest {
+		if _, err := attempt.LoadCheckpoint(ctx, &loaded); err != nil || loaded != largest {
 			t.Errorf("loaded %d bytes, %v", len(loaded), err)
 		}
-		n := 0
-		for err = nil; err == nil; n++ {
-			err = a.SaveCheckpoint(ctx, n)
+		// Save 0, 1, 2 and so on, until farm refuses because of the rate.
+		tries := 0
+		for err = nil; err == nil; tries++ {
+			err = attempt.SaveCheckpoint(ctx, tries)
 		}
 		check(err, tasks.ErrLimit, "too often")
 		var last int
-		// The try n-1 was refused.
-		if _, err := a.LoadCheckpoint(ctx, &last); err != nil || last != n-2 || n < 10 {
-			t.Errorf("after %d tries the checkpoint is %d, %v", n, last, err)
+		// The value tries-1 was refused, so the one before it remains.
+		if _, err := attempt.LoadCheckpoint(ctx, &last); err != nil || last != tries-2 || tries < 10 {
+			t.Errorf("after %d tries the checkpoint is %d, %v", tries, last, err)
 		}
-		check(a.Tx(ctx).Namespace(name).Set("n", 1), nil, "")
-		check(a.SaveCheckpoint(ctx, 1), tasks.ErrInvalid, "used its transaction")
-		_, err = a.Submit(tasks.Task{Handler: name})
+		check(attempt.Tx(ctx).Namespace(name).Set("n", 1), nil, "")
+		check(attempt.SaveCheckpoint(ctx, 1), tasks.ErrInvalid, "used its transaction")
+		_, err = attempt.Submit(tasks.Task{Handler: name})
 		check(err, nil, "")
-		check(a.SaveCheckpoint(ctx, 1), tasks.ErrInvalid, "submitted a task")
-		return errors.New("checked")
+		check(attempt.SaveCheckpoint(ctx, 1), tasks.ErrInvalid, "submitted a task")
+		return errors.New("checked") // a failure discards the transaction and the submitted task
 	})
 	s.serve(t, mux, tasks.WorkerOptions{})
-	if _, err := s.Run(t.Context(), tasks.Task{Handler: name}); failure(t, err).Message != "checked" {
+	if _, err := s.Run(t.Context(), tasks.Task{Handler: name}); taskErrorOf(t, err).Message != "checked" {
 		t.Error(err)
 	}
 }

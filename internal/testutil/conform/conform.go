@@ -1,5 +1,9 @@
 // Package conform contains the tests that every farm must pass for its handlers. They run on the
 // farm in memory of package taskstest, and on real nodes. It is not meant for users.
+//
+// All tests share one farm. A typical test registers a handler under a new name (see handlers.go),
+// starts a worker for it with suite.serve, and submits tasks. In their options, "Backoff: -1"
+// retries at once.
 package conform
 
 import (
@@ -59,12 +63,12 @@ func cases() []testCase {
 
 func (s *suite) dial(t *testing.T) *tasks.Client {
 	t.Helper()
-	c, err := tasks.Dial(t.Context(), s.addrs...)
+	client, err := tasks.Dial(t.Context(), s.addrs...)
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = c.Close() })
-	return c
+	t.Cleanup(func() { _ = client.Close() })
+	return client
 }
 
 // worker is a worker that a test has started.
@@ -82,32 +86,34 @@ func (s *suite) serve(t *testing.T, mux *tasks.Mux, o tasks.WorkerOptions) *work
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- s.Serve(ctx, mux, o) }()
-	var err error
-	over := false
+	var serveErr error
+	hasEnded := false
 	w := &worker{name: o.Name, stop: func() error {
 		cancel()
-		if !over {
-			err, over = <-ended, true
+		if !hasEnded {
+			serveErr = <-ended
+			hasEnded = true
 		}
-		return err
+		return serveErr
 	}}
 	t.Cleanup(func() { _ = w.stop() })
-	s.eventually(t, "the worker is there", func() bool { return s.worker(t, o.Name).State == "ready" })
+	s.eventually(t, "the worker is there", func() bool { return s.workerStatus(t, o.Name).State == "ready" })
 	return w
 }
 
-// worker returns the status of a worker. Its State is empty if the farm does not know the worker.
-func (s *suite) worker(t *testing.T, name string) tasks.WorkerStatus {
+// workerStatus returns the status of a worker. Its State is empty if the farm does not know the
+// worker.
+func (s *suite) workerStatus(t *testing.T, name string) tasks.WorkerStatus {
 	t.Helper()
-	st, err := s.Status(t.Context())
+	status, err := s.Status(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	i := slices.IndexFunc(st.Workers, func(w tasks.WorkerStatus) bool { return w.ID == name })
+	i := slices.IndexFunc(status.Workers, func(w tasks.WorkerStatus) bool { return w.ID == name })
 	if i < 0 {
 		return tasks.WorkerStatus{}
 	}
-	return st.Workers[i]
+	return status.Workers[i]
 }
 
 // eventually waits until a condition is true, and fails the test after a while.
@@ -134,14 +140,14 @@ func receive[T any](t *testing.T, what string, c <-chan T) (v T) {
 // newHandlerName returns a new name for a handler.
 func newHandlerName() string { return "h-" + tasks.NewID() }
 
-// failure returns the TaskError in err, and ends the test if there is none.
-func failure(t *testing.T, err error) *tasks.TaskError {
+// taskErrorOf returns the TaskError in err, and ends the test if there is none.
+func taskErrorOf(t *testing.T, err error) *tasks.TaskError {
 	t.Helper()
-	var e *tasks.TaskError
-	if !errors.As(err, &e) {
+	var taskErr *tasks.TaskError
+	if !errors.As(err, &taskErr) {
 		t.Fatalf("the error is %v, not that of a task", err)
 	}
-	return e
+	return taskErr
 }
 
 type point struct{ X, Y int }
@@ -159,9 +165,9 @@ func testResult(t *testing.T, s *suite) {
 	if err != nil || got != (point{2, 1}) {
 		t.Fatalf("%v, %v", got, err)
 	}
-	again, err := tasks.Result[point](t.Context(), s.dial(t), "swap-"+name)
-	if err != nil || again != got {
-		t.Fatalf("later: %v, %v", again, err)
+	reread, err := tasks.Result[point](t.Context(), s.dial(t), "swap-"+name)
+	if err != nil || reread != got {
+		t.Fatalf("later: %v, %v", reread, err)
 	}
 	info, err := s.Get(t.Context(), "swap-"+name)
 	if err != nil || info.State != tasks.Succeeded || info.Handler != name || info.Type != "conform.point" || string(info.Value) != `{"X":2,"Y":1}` {
@@ -184,12 +190,12 @@ func testRetries(t *testing.T, s *suite) {
 	if err != nil || n != 3 {
 		t.Fatalf("%d, %v", n, err)
 	}
-	if i, err := s.Get(t.Context(), id); err != nil || len(i.Causes) != 2 || !strings.Contains(i.Causes[1], "error: try 2") {
-		t.Fatalf("causes %q, %v", i.Causes, err)
+	if info, err := s.Get(t.Context(), id); err != nil || len(info.Causes) != 2 || !strings.Contains(info.Causes[1], "error: try 2") {
+		t.Fatalf("causes %q, %v", info.Causes, err)
 	}
 	_, err = call[int](t.Context(), s.Client, name, struct{}{}, tasks.Task{Retries: 1})
-	if e := failure(t, err); e.Kind != "error" || e.Message != "try 2" {
-		t.Fatalf("%+v", e)
+	if taskErr := taskErrorOf(t, err); taskErr.Kind != "error" || taskErr.Message != "try 2" {
+		t.Fatalf("%+v", taskErr)
 	}
 }
 
@@ -202,8 +208,8 @@ func testDoNotRetry(t *testing.T, s *suite) {
 	})
 	s.serve(t, mux, tasks.WorkerOptions{})
 	_, err := call[int](t.Context(), s.Client, name, 1, tasks.Task{Retries: 5})
-	if e := failure(t, err); e.Kind != "error" || e.Message != "no use" || calls.Load() != 1 {
-		t.Fatalf("%+v after %d calls", e, calls.Load())
+	if taskErr := taskErrorOf(t, err); taskErr.Kind != "error" || taskErr.Message != "no use" || calls.Load() != 1 {
+		t.Fatalf("%+v after %d calls", taskErr, calls.Load())
 	}
 }
 
@@ -213,28 +219,30 @@ func testPanic(t *testing.T, s *suite) {
 	s.serve(t, mux, tasks.WorkerOptions{Slots: 1})
 	for range 2 { // the worker continues after the first failure
 		_, err := call[int](t.Context(), s.Client, name, []int{1}, tasks.Task{})
-		e := failure(t, err)
-		if e.Kind != "panic" || !strings.Contains(e.Message, "index out of range [3]") || len(e.Stack) == 0 ||
-			!strings.Contains(strings.Join(e.Stack, "\n"), "conform.testPanic.func1") {
-			t.Fatalf("%+v\n%s", e, strings.Join(e.Stack, "\n"))
+		taskErr := taskErrorOf(t, err)
+		if taskErr.Kind != "panic" || !strings.Contains(taskErr.Message, "index out of range [3]") || len(taskErr.Stack) == 0 ||
+			!strings.Contains(strings.Join(taskErr.Stack, "\n"), "conform.testPanic.func1") {
+			t.Fatalf("%+v\n%s", taskErr, strings.Join(taskErr.Stack, "\n"))
 		}
 	}
 }
 
+// testWrongInput checks that an input of the wrong type is an invalid task, which uses its retries.
 func testWrongInput(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
 	handle(mux, name, func(context.Context, point) (int, error) { return 1, nil })
 	s.serve(t, mux, tasks.WorkerOptions{})
 	_, err := call[int](t.Context(), s.Client, name, "a string", tasks.Task{Retries: 1, Backoff: -1})
-	e := failure(t, err)
-	if !errors.Is(err, tasks.ErrInvalid) || !strings.Contains(e.Message, "conform.point") {
-		t.Fatalf("%+v", e)
+	taskErr := taskErrorOf(t, err)
+	if !errors.Is(err, tasks.ErrInvalid) || !strings.Contains(taskErr.Message, "conform.point") {
+		t.Fatalf("%+v", taskErr)
 	}
-	if i, err := s.Get(t.Context(), e.Task); err != nil || i.Attempt != 2 {
-		t.Fatalf("attempt %d, %v", i.Attempt, err)
+	if info, err := s.Get(t.Context(), taskErr.Task); err != nil || info.Attempt != 2 {
+		t.Fatalf("attempt %d, %v", info.Attempt, err)
 	}
 }
 
+// testSnooze checks that a snooze delays the next attempt, and counts as no failure.
 func testSnooze(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
 	const nap = 200 * time.Millisecond
@@ -254,55 +262,55 @@ func testSnooze(t *testing.T, s *suite) {
 	if err != nil || slept < nap {
 		t.Fatalf("%v, %v", slept, err)
 	}
-	if i, err := s.Get(t.Context(), id); err != nil || i.Attempt != 2 || len(i.Causes) != 0 || i.Stdout != "" {
-		t.Fatalf("%+v, %v", i, err)
+	if info, err := s.Get(t.Context(), id); err != nil || info.Attempt != 2 || len(info.Causes) != 0 || info.Stdout != "" {
+		t.Fatalf("%+v, %v", info, err)
 	}
 }
 
 // handleWaiting registers a handler that announces its start, waits until its context ends, and
-// returns the cause.
+// returns the cause. began receives the ID of each task, and ended each cause.
 func handleWaiting(mux *tasks.Mux, name string, o ...tasks.HandlerOption) (began <-chan string, ended <-chan error) {
-	b, e := make(chan string, 100), make(chan error, 100)
+	taskIDs, causes := make(chan string, 100), make(chan error, 100)
 	handle(mux, name, func(ctx context.Context, _ int) (int, error) {
-		b <- tasks.FromContext(ctx).Task
+		taskIDs <- tasks.FromContext(ctx).Task
 		<-ctx.Done()
-		e <- context.Cause(ctx)
+		causes <- context.Cause(ctx)
 		return 0, context.Cause(ctx)
 	}, o...)
-	return b, e
+	return taskIDs, causes
 }
 
 func testCancel(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
 	began, ended := handleWaiting(mux, name)
 	s.serve(t, mux, tasks.WorkerOptions{})
-	h, err := submit(t.Context(), s.Client, name, 1, tasks.Task{Retries: 3})
+	submitted, err := submit(t.Context(), s.Client, name, 1, tasks.Task{Retries: 3})
 	if err != nil {
 		t.Fatal(err)
 	}
 	receive(t, "the handler begins", began)
-	if _, err := h.Cancel(t.Context()); err != nil {
+	if _, err := submitted.Cancel(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if cause := receive(t, "its context ends", ended); !errors.Is(cause, tasks.ErrCancelled) {
 		t.Errorf("the cause is %v", cause)
 	}
-	i, err := h.Wait(t.Context())
-	if !errors.Is(err, tasks.ErrCancelled) || i.State != tasks.Cancelled || i.Attempt != 1 {
-		t.Fatalf("%+v, %v", i, err)
+	info, err := submitted.Wait(t.Context())
+	if !errors.Is(err, tasks.ErrCancelled) || info.State != tasks.Cancelled || info.Attempt != 1 {
+		t.Fatalf("%+v, %v", info, err)
 	}
 }
 
 func testCancelQueued(t *testing.T, s *suite) {
-	h, err := submit(t.Context(), s.Client, newHandlerName(), 1, tasks.Task{})
+	submitted, err := submit(t.Context(), s.Client, newHandlerName(), 1, tasks.Task{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if i, err := h.Get(t.Context()); err != nil || i.State != tasks.Queued {
-		t.Fatalf("without a worker: %+v, %v", i, err)
+	if info, err := submitted.Get(t.Context()); err != nil || info.State != tasks.Queued {
+		t.Fatalf("without a worker: %+v, %v", info, err)
 	}
-	if i, err := h.Cancel(t.Context()); err != nil || i.State != tasks.Cancelled {
-		t.Fatalf("%+v, %v", i, err)
+	if info, err := submitted.Cancel(t.Context()); err != nil || info.State != tasks.Cancelled {
+		t.Fatalf("%+v, %v", info, err)
 	}
 }
 
@@ -311,70 +319,72 @@ func testTimeout(t *testing.T, s *suite) {
 	_, ended := handleWaiting(mux, name)
 	s.serve(t, mux, tasks.WorkerOptions{})
 	_, err := call[int](t.Context(), s.Client, name, 1, tasks.Task{Timeout: 50 * time.Millisecond})
-	if e := failure(t, err); e.Kind != "timeout" {
-		t.Fatalf("%+v", e)
+	if taskErr := taskErrorOf(t, err); taskErr.Kind != "timeout" {
+		t.Fatalf("%+v", taskErr)
 	}
 	if cause := receive(t, "its context ends", ended); !errors.Is(cause, tasks.ErrTimeout) {
 		t.Errorf("the cause is %v", cause)
 	}
 }
 
+// testWatch checks that a watch delivers the output and progress of a running task, and its end.
 func testWatch(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
-	// Each value in seen lets the handler go on.
-	began, seen := make(chan string, 1), make(chan string, 2)
+	began, proceed := make(chan string, 1), make(chan string, 2)
 	handle(mux, name, func(ctx context.Context, _ int) (string, error) {
 		a := tasks.FromContext(ctx)
 		began <- a.Task
-		<-seen
+		<-proceed
 		a.Log("%s %d", "line", 1)
 		a.Progress(3, 7, "halfway")
-		<-seen
+		<-proceed
 		fmt.Fprint(a, "the end")
 		return "done", nil
 	})
 	s.serve(t, mux, tasks.WorkerOptions{})
-	h, err := submit(t.Context(), s.Client, name, 1, tasks.Task{})
+	submitted, err := submit(t.Context(), s.Client, name, 1, tasks.Task{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	receive(t, "the handler begins", began)
-	seen <- ""
-	out, told := "", false
-	for e, err := range h.Watch(t.Context()) {
+	proceed <- ""
+	output, sawProgress := "", false
+	for event, err := range submitted.Watch(t.Context()) {
 		switch {
 		case err != nil:
 			t.Fatal(err)
-		case e.Output != nil:
-			out += string(e.Output.Data)
-		case e.Progress != nil:
-			if *e.Progress != (tasks.Progress{Attempt: 1, Done: 3, Total: 7, Message: "halfway"}) {
-				t.Errorf("progress %+v", e.Progress)
+		case event.Output != nil:
+			output += string(event.Output.Data)
+		case event.Progress != nil:
+			if *event.Progress != (tasks.Progress{Attempt: 1, Done: 3, Total: 7, Message: "halfway"}) {
+				t.Errorf("progress %+v", event.Progress)
 			}
-			if i, err := h.Get(t.Context()); err != nil || i.Progress == nil || i.Progress.Message != "halfway" {
-				t.Errorf("asked for, the progress is %+v, %v", i.Progress, err)
+			if info, err := submitted.Get(t.Context()); err != nil || info.Progress == nil || info.Progress.Message != "halfway" {
+				t.Errorf("asked for, the progress is %+v, %v", info.Progress, err)
 			}
-			if !told {
-				told = true
-				seen <- ""
+			if !sawProgress {
+				sawProgress = true
+				proceed <- ""
 			}
-		case e.Task != nil:
-			if e.Task.State != tasks.Succeeded || e.Task.Stdout != "line 1\nthe end" || string(e.Task.Value) != `"done"` || e.Task.Progress != nil {
-				t.Errorf("%+v", e.Task)
+		case event.Task != nil:
+			if event.Task.State != tasks.Succeeded || event.Task.Stdout != "line 1\nthe end" || string(event.Task.Value) != `"done"` || event.Task.Progress != nil {
+				t.Errorf("%+v", event.Task)
 			}
 		}
 	}
-	if !told || !strings.HasPrefix("line 1\nthe end", out) || out == "" {
-		t.Errorf("watched %q, progress %v", out, told)
+	if !sawProgress || !strings.HasPrefix("line 1\nthe end", output) || output == "" {
+		t.Errorf("watched %q, progress %v", output, sawProgress)
 	}
 }
 
+// testStuck checks that an attempt fails if it gives no sign of life for the time of StuckAfter,
+// and that beats keep it alive for longer.
 func testStuck(t *testing.T, s *suite) {
-	mux, hangs, beats := tasks.NewMux(), newHandlerName(), newHandlerName()
+	mux, hanging, beating := tasks.NewMux(), newHandlerName(), newHandlerName()
 	const limit = 300 * time.Millisecond
 	const longLimit = 2 * time.Second // a busy machine can delay a beat by a second
-	_, ended := handleWaiting(mux, hangs, tasks.StuckAfter(limit))
-	handle(mux, beats, func(ctx context.Context, _ int) (int, error) {
+	_, ended := handleWaiting(mux, hanging, tasks.StuckAfter(limit))
+	handle(mux, beating, func(ctx context.Context, _ int) (int, error) {
 		tick := time.NewTicker(longLimit / 20)
 		defer tick.Stop()
 		for range 30 {
@@ -388,14 +398,14 @@ func testStuck(t *testing.T, s *suite) {
 		return 1, nil
 	}, tasks.StuckAfter(longLimit))
 	s.serve(t, mux, tasks.WorkerOptions{Slots: 2})
-	_, err := call[int](t.Context(), s.Client, hangs, 1, tasks.Task{})
-	if e := failure(t, err); e.Kind != "stuck" {
-		t.Fatalf("%+v", e)
+	_, err := call[int](t.Context(), s.Client, hanging, 1, tasks.Task{})
+	if taskErr := taskErrorOf(t, err); taskErr.Kind != "stuck" {
+		t.Fatalf("%+v", taskErr)
 	}
 	if cause := receive(t, "its context ends", ended); !errors.Is(cause, tasks.ErrStuck) {
 		t.Errorf("the cause is %v", cause)
 	}
-	if _, err := call[int](t.Context(), s.Client, beats, 1, tasks.Task{}); err != nil {
+	if _, err := call[int](t.Context(), s.Client, beating, 1, tasks.Task{}); err != nil {
 		t.Errorf("one that beats: %v", err)
 	}
 }
@@ -413,14 +423,15 @@ func testMany(t *testing.T, s *suite) {
 		t.Fatal(err)
 	}
 	other := s.dial(t)
-	for i, h := range list {
-		n, err := tasks.Result[int](t.Context(), other, h.ID)
+	for i, submitted := range list {
+		n, err := tasks.Result[int](t.Context(), other, submitted.ID)
 		if err != nil || n != i*i {
-			t.Fatalf("%s: %d, %v", h.ID, n, err)
+			t.Fatalf("%s: %d, %v", submitted.ID, n, err)
 		}
 	}
 }
 
+// testRepeated checks that calls with the same ID run the handler once.
 func testRepeated(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
 	var calls atomic.Int32
@@ -450,24 +461,24 @@ func testDrain(t *testing.T, s *suite) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	runs := receive(t, "a handler begins", began)
+	runningID := receive(t, "a handler begins", began)
 	ended := make(chan error, 1)
 	go func() { ended <- first.stop() }()
-	s.eventually(t, "the worker drains", func() bool { return s.worker(t, first.name).State == "draining" })
-	mux2 := tasks.NewMux()
-	handle(mux2, name, func(context.Context, int) (string, error) { return "second", nil })
-	s.serve(t, mux2, tasks.WorkerOptions{})
-	for _, h := range list {
-		if h.ID == runs {
+	s.eventually(t, "the worker drains", func() bool { return s.workerStatus(t, first.name).State == "draining" })
+	secondMux := tasks.NewMux()
+	handle(secondMux, name, func(context.Context, int) (string, error) { return "second", nil })
+	s.serve(t, secondMux, tasks.WorkerOptions{})
+	for _, submitted := range list {
+		if submitted.ID == runningID {
 			continue
 		}
-		if by, err := tasks.Result[string](t.Context(), s.Client, h.ID); err != nil || by != "second" {
-			t.Fatalf("%q, %v", by, err)
+		if result, err := tasks.Result[string](t.Context(), s.Client, submitted.ID); err != nil || result != "second" {
+			t.Fatalf("%q, %v", result, err)
 		}
 	}
 	close(release)
-	if by, err := tasks.Result[string](t.Context(), s.Client, runs); err != nil || by != "first" {
-		t.Fatalf("%q, %v", by, err)
+	if result, err := tasks.Result[string](t.Context(), s.Client, runningID); err != nil || result != "first" {
+		t.Fatalf("%q, %v", result, err)
 	}
 	if err := receive(t, "the worker ends", ended); err != nil {
 		t.Fatal(err)
@@ -480,7 +491,7 @@ func testDrainOver(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
 	began, ended := handleWaiting(mux, name)
 	first := s.serve(t, mux, tasks.WorkerOptions{DrainTimeout: 50 * time.Millisecond})
-	h, err := submit(t.Context(), s.Client, name, 1, tasks.Task{})
+	submitted, err := submit(t.Context(), s.Client, name, 1, tasks.Task{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -491,11 +502,11 @@ func testDrainOver(t *testing.T, s *suite) {
 	if cause := receive(t, "its context ends", ended); !errors.Is(cause, tasks.ErrDraining) {
 		t.Errorf("the cause is %v", cause)
 	}
-	mux2 := tasks.NewMux()
-	handle(mux2, name, func(context.Context, int) (string, error) { return "second", nil })
-	s.serve(t, mux2, tasks.WorkerOptions{})
-	if i, err := h.Wait(t.Context()); err != nil || string(i.Value) != `"second"` || len(i.Causes) != 0 || i.Attempt != 2 {
-		t.Fatalf("%+v, %v", i, err)
+	secondMux := tasks.NewMux()
+	handle(secondMux, name, func(context.Context, int) (string, error) { return "second", nil })
+	s.serve(t, secondMux, tasks.WorkerOptions{})
+	if info, err := submitted.Wait(t.Context()); err != nil || string(info.Value) != `"second"` || len(info.Causes) != 0 || info.Attempt != 2 {
+		t.Fatalf("%+v, %v", info, err)
 	}
 }
 
@@ -504,19 +515,22 @@ func testDrainOver(t *testing.T, s *suite) {
 func testNotReturning(t *testing.T, s *suite) {
 	mux, name, other := tasks.NewMux(), newHandlerName(), newHandlerName()
 	release := make(chan bool)
-	handle(mux, name, func(context.Context, int) (int, error) { <-release; return 1, nil })
+	handle(mux, name, func(context.Context, int) (int, error) {
+		<-release
+		return 1, nil
+	})
 	handle(mux, other, func(context.Context, int) (int, error) { return 2, nil })
 	w := s.serve(t, mux, tasks.WorkerOptions{Slots: 2, Grace: 20 * time.Millisecond})
 	_, err := call[int](t.Context(), s.Client, name, 1, tasks.Task{Timeout: 50 * time.Millisecond})
-	if e := failure(t, err); e.Kind != "timeout" || !strings.Contains(e.Message, "did not return within 20ms") {
-		t.Fatalf("%+v", e)
+	if taskErr := taskErrorOf(t, err); taskErr.Kind != "timeout" || !strings.Contains(taskErr.Message, "did not return within 20ms") {
+		t.Fatalf("%+v", taskErr)
 	}
-	s.eventually(t, "a slot is lost", func() bool { return s.worker(t, w.name).Slots == 1 })
+	s.eventually(t, "a slot is lost", func() bool { return s.workerStatus(t, w.name).Slots == 1 })
 	if _, err := call[int](t.Context(), s.Client, other, 1, tasks.Task{}); err != nil {
 		t.Fatal(err)
 	}
 	close(release)
-	s.eventually(t, "the slot is back", func() bool { return s.worker(t, w.name).Slots == 2 })
+	s.eventually(t, "the slot is back", func() bool { return s.workerStatus(t, w.name).Slots == 2 })
 	if err := w.stop(); err != nil {
 		t.Fatal(err)
 	}
@@ -576,24 +590,25 @@ func testLimits(t *testing.T, s *suite) {
 	}
 }
 
+// testNameTaken checks that a new worker replaces an older one of the same name, and gets its task.
 func testNameTaken(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
 	began, ended := handleWaiting(mux, name)
 	o := tasks.WorkerOptions{Name: "w-" + tasks.NewID()}
 	first := s.serve(t, mux, o)
-	h, err := submit(t.Context(), s.Client, name, 1, tasks.Task{})
+	submitted, err := submit(t.Context(), s.Client, name, 1, tasks.Task{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	receive(t, "the handler begins", began)
-	mux2 := tasks.NewMux()
-	handle(mux2, name, func(context.Context, int) (string, error) { return "second", nil })
+	secondMux := tasks.NewMux()
+	handle(secondMux, name, func(context.Context, int) (string, error) { return "second", nil })
 	// Farm tells two workers with one name apart by their start times, and a fake clock may not
 	// have moved.
 	time.Sleep(time.Millisecond)
-	second := s.serve(t, mux2, o)
-	if i, err := h.Wait(t.Context()); err != nil || string(i.Value) != `"second"` {
-		t.Fatalf("%+v, %v", i, err)
+	second := s.serve(t, secondMux, o)
+	if info, err := submitted.Wait(t.Context()); err != nil || string(info.Value) != `"second"` {
+		t.Fatalf("%+v, %v", info, err)
 	}
 	if cause := receive(t, "its context ends", ended); !errors.Is(cause, tasks.ErrLost) {
 		t.Errorf("the cause is %v", cause)
@@ -606,28 +621,29 @@ func testNameTaken(t *testing.T, s *suite) {
 	}
 }
 
+// testDrainedWorker checks that a worker gets no task while a client has drained it.
 func testDrainedWorker(t *testing.T, s *suite) {
+	const drain, undoDrain = false, true
 	mux, name := tasks.NewMux(), newHandlerName()
 	handle(mux, name, func(context.Context, int) (int, error) { return 1, nil })
 	w := s.serve(t, mux, tasks.WorkerOptions{})
-	if st, err := s.DrainWorker(t.Context(), w.name, false); err != nil || st.State != "draining" {
-		t.Fatalf("%+v, %v", st, err)
+	if status, err := s.DrainWorker(t.Context(), w.name, drain); err != nil || status.State != "draining" {
+		t.Fatalf("%+v, %v", status, err)
 	}
-	h, err := submit(t.Context(), s.Client, name, 1, tasks.Task{})
+	submitted, err := submit(t.Context(), s.Client, name, 1, tasks.Task{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if i, err := h.Get(t.Context()); err != nil || i.State != tasks.Queued {
-		t.Fatalf("%+v, %v", i, err)
+	if info, err := submitted.Get(t.Context()); err != nil || info.State != tasks.Queued {
+		t.Fatalf("%+v, %v", info, err)
 	}
-	// The argument true ends the drain.
-	if st, err := s.DrainWorker(t.Context(), w.name, true); err != nil || st.State != "ready" {
-		t.Fatalf("%+v, %v", st, err)
+	if status, err := s.DrainWorker(t.Context(), w.name, undoDrain); err != nil || status.State != "ready" {
+		t.Fatalf("%+v, %v", status, err)
 	}
-	if _, err := h.Wait(t.Context()); err != nil {
+	if _, err := submitted.Wait(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.DrainWorker(t.Context(), "nobody", false); !errors.Is(err, tasks.ErrNotFound) {
+	if _, err := s.DrainWorker(t.Context(), "nobody", drain); !errors.Is(err, tasks.ErrNotFound) {
 		t.Errorf("a worker that there is not: %v", err)
 	}
 }
@@ -636,19 +652,21 @@ func testLabels(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
 	handle(mux, name, func(context.Context, int) (int, error) { return 1, nil })
 	w := s.serve(t, mux, tasks.WorkerOptions{Labels: map[string]string{"zone": "b", "gpu": "1"}})
-	st := s.worker(t, w.name)
-	if !maps.Equal(st.Labels, map[string]string{"gpu": "1", "zone": "b"}) || !slices.Equal(st.Handlers, []string{name}) {
-		t.Errorf("%+v", st)
+	status := s.workerStatus(t, w.name)
+	if !maps.Equal(status.Labels, map[string]string{"gpu": "1", "zone": "b"}) || !slices.Equal(status.Handlers, []string{name}) {
+		t.Errorf("%+v", status)
 	}
 }
 
+// testPriority occupies the only slot with task 0, and checks that the tasks behind it run by
+// priority.
 func testPriority(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
 	var order []int
-	first, release := make(chan bool, 1), make(chan bool)
+	began, release := make(chan bool, 1), make(chan bool)
 	handle(mux, name, func(_ context.Context, n int) (int, error) {
 		if n == 0 {
-			first <- true
+			began <- true
 			<-release
 		}
 		order = append(order, n)
@@ -662,20 +680,21 @@ func testPriority(t *testing.T, s *suite) {
 			t.Fatal(err)
 		}
 		if i == 0 {
-			receive(t, "the handler begins", first)
+			receive(t, "the handler begins", began)
 		}
 	}
-	// The worker returns tasks that have waited for a slot for too long.
+	// A worker can get tasks before it has a free slot. Wait until it has returned them, so that
+	// the scheduler decides their order.
 	s.eventually(t, "only one is with the worker", func() bool {
 		running, err := s.List(t.Context(), tasks.Filter{State: tasks.Running})
 		if err != nil {
 			t.Fatal(err)
 		}
-		return !slices.ContainsFunc(running, func(i *tasks.Info) bool { return i.ID != list[0].ID && i.Handler == name })
+		return !slices.ContainsFunc(running, func(info *tasks.Info) bool { return info.ID != list[0].ID && info.Handler == name })
 	})
 	close(release)
-	for _, h := range list {
-		if _, err := h.Wait(t.Context()); err != nil {
+	for _, submitted := range list {
+		if _, err := submitted.Wait(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -716,8 +735,8 @@ func testJob(t *testing.T, s *suite) {
 	if _, err := s.SealJob(t.Context(), id, len(list)); err != nil {
 		t.Fatal(err)
 	}
-	j, err := s.JobHandle(id).Wait(t.Context())
-	if err != nil || j.Total != 4 || j.Succeeded != 3 || j.Failed != 1 || j.FirstError != list[2].ID {
-		t.Fatalf("%+v, %v", j, err)
+	job, err := s.JobHandle(id).Wait(t.Context())
+	if err != nil || job.Total != 4 || job.Succeeded != 3 || job.Failed != 1 || job.FirstError != list[2].ID {
+		t.Fatalf("%+v, %v", job, err)
 	}
 }

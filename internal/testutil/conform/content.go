@@ -18,26 +18,26 @@ func testContent(t *testing.T, s *suite) {
 	mux.HandleRaw(name, func(_ context.Context, in json.RawMessage) (json.RawMessage, error) { return in, nil })
 	s.serve(t, mux, tasks.WorkerOptions{})
 	first := tasks.Task{ID: tasks.NewID(), Handler: name, Input: json.RawMessage(`{"a":1,"b":[1.50]}`), Args: map[string]string{"x": "1", "y": "2", "z": "3"}}
-	done, err := s.Run(t.Context(), first)
+	firstInfo, err := s.Run(t.Context(), first)
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The changes "" and "no input" leave the work the same. Each other key is the word that the
-	// conflict must name.
+	// The changes "options" and "spelling" leave the work the same. Each other key is the word that
+	// the conflict must name.
 	for what, change := range map[string]func(*tasks.Task){
-		"":          func(t *tasks.Task) { t.Retries, t.Timeout, t.Priority = 3, time.Hour, 1 },
-		"no input":  func(t *tasks.Task) { t.Input = json.RawMessage(` { "b": [1.50], "a": 1 } `) },
+		"options":   func(t *tasks.Task) { t.Retries, t.Timeout, t.Priority = 3, time.Hour, 1 },
+		"spelling":  func(t *tasks.Task) { t.Input = json.RawMessage(` { "b": [1.50], "a": 1 } `) },
 		"input":     func(t *tasks.Task) { t.Input = json.RawMessage(`{"a":1,"b":[1.5]}`) },
 		"handler":   func(t *tasks.Task) { t.Handler += "-2" },
 		"arguments": func(t *tasks.Task) { t.Args = map[string]string{"x": "1"} },
 		"code":      func(t *tasks.Task) { t.Handler, t.Input, t.Source = "", nil, "1" },
 	} {
-		again := first
-		change(&again)
-		_, submitErr := s.Submit(t.Context(), again)
-		info, err := s.Run(t.Context(), again)
-		if what == "" || what == "no input" {
-			if err != nil || submitErr != nil || string(info.Value) != string(done.Value) || info.Attempt != 1 {
+		changed := first
+		change(&changed)
+		_, submitErr := s.Submit(t.Context(), changed)
+		info, err := s.Run(t.Context(), changed)
+		if what == "options" || what == "spelling" {
+			if err != nil || submitErr != nil || string(info.Value) != string(firstInfo.Value) || info.Attempt != 1 {
 				t.Errorf("the same work again: %+v, %v, %v", info, err, submitErr)
 			}
 			continue
@@ -49,18 +49,18 @@ func testContent(t *testing.T, s *suite) {
 		}
 	}
 	testChildContent(t, s, first)
-	plan := tasks.Schedule{Name: "content-" + strings.ToLower(tasks.NewID()), Spec: "@yearly", Task: first}
-	plan.Task.ID = ""
-	for range 20 { // the order of a map varies, so try several times
-		if _, err := s.Schedule(t.Context(), plan); err != nil {
+	schedule := tasks.Schedule{Name: "content-" + strings.ToLower(tasks.NewID()), Spec: "@yearly", Task: first}
+	schedule.Task.ID = ""
+	for range 20 { // the same schedule must never conflict, although the order of its Args varies
+		if _, err := s.Schedule(t.Context(), schedule); err != nil {
 			t.Fatal(err)
 		}
 	}
-	plan.Task.Input = json.RawMessage(`2`)
-	if _, err := s.Schedule(t.Context(), plan); !errors.Is(err, tasks.ErrConflict) {
+	schedule.Task.Input = json.RawMessage(`2`)
+	if _, err := s.Schedule(t.Context(), schedule); !errors.Is(err, tasks.ErrConflict) {
 		t.Errorf("a schedule of that name for other work: %v", err)
 	}
-	if err := s.RemoveSchedule(t.Context(), plan.Name); err != nil {
+	if err := s.RemoveSchedule(t.Context(), schedule.Name); err != nil {
 		t.Error(err)
 	}
 }
@@ -70,9 +70,9 @@ func testContent(t *testing.T, s *suite) {
 func testChildContent(t *testing.T, s *suite, existing tasks.Task) {
 	mux, name := tasks.NewMux(), newHandlerName()
 	handle(mux, name, func(ctx context.Context, input json.RawMessage) (string, error) {
-		again := existing
-		again.Input = input
-		return tasks.FromContext(ctx).Submit(again)
+		child := existing
+		child.Input = input
+		return tasks.FromContext(ctx).Submit(child)
 	})
 	s.serve(t, mux, tasks.WorkerOptions{})
 	same := json.RawMessage(` { "b": [1.50], "a": 1 } `)

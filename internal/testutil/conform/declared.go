@@ -14,23 +14,26 @@ import (
 func testKeyOfOtherHandler(t *testing.T, s *suite) {
 	type mailed struct{ Sent bool }
 	type bill struct{ Cents int }
-	key, ctx := tasks.Task{Unique: tasks.Unique{Key: tasks.NewID(), For: time.Hour}}, t.Context()
-	mux, welcome, charge := tasks.NewMux(), tasks.Declare[int, mailed](newHandlerName(), key), tasks.Declare[int, bill](newHandlerName(), key)
+	mux, ctx := tasks.NewMux(), t.Context()
+	options := tasks.Task{Unique: tasks.Unique{Key: tasks.NewID(), For: time.Hour}}
+	welcome := tasks.Declare[int, mailed](newHandlerName(), options)
+	charge := tasks.Declare[int, bill](newHandlerName(), options)
 	welcome.Handle(mux, func(context.Context, int) (mailed, error) { return mailed{true}, nil })
 	s.serve(t, mux, tasks.WorkerOptions{})
 	first, err := s.Run(ctx, welcome.Task(42))
 	if err != nil || first.Duplicate {
 		t.Fatalf("%+v, %v", first, err)
 	}
-	if again, err := s.Run(ctx, welcome.Task(42)); err != nil || !again.Duplicate || again.ID != first.ID {
-		t.Errorf("the same handler: %+v, %v", again, err)
+	if duplicate, err := s.Run(ctx, welcome.Task(42)); err != nil || !duplicate.Duplicate || duplicate.ID != first.ID {
+		t.Errorf("the same handler: %+v, %v", duplicate, err)
 	}
 
+	// Each way to get a result for the key from other work must report a conflict.
 	errs, async := map[string]error{}, make(chan error, 1)
 	_, errs["Handler.Call"] = charge.Call(ctx, s.Client, 42)
 	_, errs["Handler.Submit"] = charge.Submit(ctx, s.Client, 42)
 	_, errs["Handler.Result"] = charge.Result(ctx, s.Client, first.ID)
-	_, errs["a cell"] = s.Run(ctx, tasks.Task{Source: "1", Unique: key.Unique})
+	_, errs["a cell"] = s.Run(ctx, tasks.Task{Source: "1", Unique: options.Unique})
 	if err := s.RunAsync(ctx, charge.Task(42), func(_ *tasks.Info, err error) { async <- err }); err != nil {
 		t.Fatal(err)
 	}
@@ -40,8 +43,9 @@ func testKeyOfOtherHandler(t *testing.T, s *suite) {
 			t.Errorf("%s: %v", call, err)
 		}
 	}
-	if h, err := s.Submit(ctx, charge.Task(42)); err != nil || !h.Duplicate || h.ID != first.ID {
-		t.Errorf("Submit: %+v, %v", h, err)
+	// A plain submission asks for no result, so it only reports the duplicate.
+	if submitted, err := s.Submit(ctx, charge.Task(42)); err != nil || !submitted.Duplicate || submitted.ID != first.ID {
+		t.Errorf("Submit: %+v, %v", submitted, err)
 	}
 }
 
@@ -65,26 +69,28 @@ func testKeyOfOtherInput(t *testing.T, s *suite) {
 // testDeadlineExceeded checks the error of a handler's context at the timeout of its attempt and
 // the deadline of its task.
 func testDeadlineExceeded(t *testing.T, s *suite) {
-	mux, h, seen := tasks.NewMux(), tasks.Declare[int, int](newHandlerName(), tasks.Task{}), make(chan [3]error, 100)
-	h.Handle(mux, func(ctx context.Context, _ int) (int, error) {
+	mux := tasks.NewMux()
+	handler := tasks.Declare[int, int](newHandlerName(), tasks.Task{})
+	contextErrs := make(chan [3]error, 100)
+	handler.Handle(mux, func(ctx context.Context, _ int) (int, error) {
 		inner, cancel := context.WithTimeout(ctx, time.Hour)
 		defer cancel()
 		<-inner.Done()
-		seen <- [3]error{ctx.Err(), inner.Err(), context.Cause(inner)}
+		contextErrs <- [3]error{ctx.Err(), inner.Err(), context.Cause(inner)}
 		return 0, inner.Err()
 	})
 	s.serve(t, mux, tasks.WorkerOptions{})
-	for _, c := range []struct {
+	for _, tc := range []struct {
 		kind    string
 		options tasks.Task
 	}{{"timeout", tasks.Task{Timeout: 50 * time.Millisecond}}, {"expired", tasks.Task{Within: 2 * time.Second}}} {
-		_, err := h.With(c.options).Call(t.Context(), s.Client, 1)
-		if e := failure(t, err); e.Kind != c.kind {
-			t.Errorf("%+v, want the kind %s", e, c.kind)
+		_, err := handler.With(tc.options).Call(t.Context(), s.Client, 1)
+		if taskErr := taskErrorOf(t, err); taskErr.Kind != tc.kind {
+			t.Errorf("%+v, want the kind %s", taskErr, tc.kind)
 		}
-		for i, err := range receive(t, "the context ends", seen) {
+		for i, err := range receive(t, "the context ends", contextErrs) {
 			if !errors.Is(err, context.DeadlineExceeded) {
-				t.Errorf("%s: error %d is %v", c.kind, i, err)
+				t.Errorf("%s: error %d is %v", tc.kind, i, err)
 			}
 		}
 	}

@@ -20,21 +20,21 @@ func handleFunc[In any](m *tasks.Mux, name string, fn func(context.Context, In) 
 }
 
 // submit submits a task for the named handler.
-func submit[In any](ctx context.Context, c *tasks.Client, name string, in In, options tasks.Task) (*tasks.Submitted, error) {
-	return tasks.Declare[In, any](name, tasks.Task{}).With(options).Submit(ctx, c, in)
+func submit[In any](ctx context.Context, client *tasks.Client, name string, in In, options tasks.Task) (*tasks.Submitted, error) {
+	return tasks.Declare[In, any](name, tasks.Task{}).With(options).Submit(ctx, client, in)
 }
 
 // submitMany submits a task of the named handler for each input.
-func submitMany[In any](ctx context.Context, c *tasks.Client, name string, inputs []In, options tasks.Task) ([]*tasks.Submitted, error) {
+func submitMany[In any](ctx context.Context, client *tasks.Client, name string, inputs []In, options tasks.Task) ([]*tasks.Submitted, error) {
 	handler := tasks.Declare[In, any](name, options)
 	list := make([]tasks.Task, len(inputs))
 	for i, in := range inputs {
 		list[i] = handler.Task(in)
 	}
-	return c.SubmitMany(ctx, list)
+	return client.SubmitMany(ctx, list)
 }
 
 // call runs a task of the named handler, and returns its result.
-func call[Out, In any](ctx context.Context, c *tasks.Client, name string, in In, options tasks.Task) (Out, error) {
-	return tasks.Declare[In, Out](name, tasks.Task{}).With(options).Call(ctx, c, in)
+func call[Out, In any](ctx context.Context, client *tasks.Client, name string, in In, options tasks.Task) (Out, error) {
+	return tasks.Declare[In, Out](name, tasks.Task{}).With(options).Call(ctx, client, in)
 }

@@ -11,21 +11,22 @@ import (
 	"farm/tasks"
 )
 
-// handleUntilMended registers a handler that fails until the test sets mended.
-func handleUntilMended(mux *tasks.Mux, name string) (mended *atomic.Bool) {
-	mended = &atomic.Bool{}
+// handleUntilFixed registers a handler that fails until the test sets the returned flag.
+func handleUntilFixed(mux *tasks.Mux, name string) (fixed *atomic.Bool) {
+	fixed = &atomic.Bool{}
 	handle(mux, name, func(_ context.Context, in string) (string, error) {
-		if !mended.Load() {
+		if !fixed.Load() {
 			return "", tasks.DoNotRetry(errors.New("broken"))
 		}
 		return in, nil
 	})
-	return mended
+	return fixed
 }
 
+// testRetryJob checks that a failed job lists its failures, and succeeds after a retry.
 func testRetryJob(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
-	mended := handleUntilMended(mux, name)
+	fixed := handleUntilFixed(mux, name)
 	s.serve(t, mux, tasks.WorkerOptions{})
 	id, err := s.OpenJob(t.Context(), tasks.JobSpec{})
 	if err != nil {
@@ -38,8 +39,8 @@ func testRetryJob(t *testing.T, s *suite) {
 	if _, err := s.SealJob(t.Context(), id, len(list)); err != nil {
 		t.Fatal(err)
 	}
-	if j, err := s.JobHandle(id).Wait(t.Context()); err != nil || j.State != "failed" || j.Failed != 2 {
-		t.Fatalf("%+v, %v", j, err)
+	if job, err := s.JobHandle(id).Wait(t.Context()); err != nil || job.State != "failed" || job.Failed != 2 {
+		t.Fatalf("%+v, %v", job, err)
 	}
 	var failed []string
 	for f, err := range s.JobHandle(id).Failures(t.Context()) {
@@ -52,19 +53,21 @@ func testRetryJob(t *testing.T, s *suite) {
 	if !slices.Equal(failed, []string{`"a"`, `"b"`}) {
 		t.Errorf("what failed had the inputs %v", failed)
 	}
-	mended.Store(true)
+	fixed.Store(true)
 	if _, err := s.JobHandle(id).Retry(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if j, err := s.JobHandle(id).Wait(t.Context()); err != nil || j.State != "succeeded" || j.Retries != 1 {
-		t.Errorf("%+v, %v", j, err)
+	if job, err := s.JobHandle(id).Wait(t.Context()); err != nil || job.State != "succeeded" || job.Retries != 1 {
+		t.Errorf("%+v, %v", job, err)
 	}
 	jobs, err := s.Jobs(t.Context(), tasks.JobFilter{State: "succeeded", Limit: 1000})
-	if err != nil || !slices.ContainsFunc(jobs, func(j *tasks.Job) bool { return j.ID == id }) {
+	if err != nil || !slices.ContainsFunc(jobs, func(job *tasks.Job) bool { return job.ID == id }) {
 		t.Errorf("the job is not listed: %v", err)
 	}
 }
 
+// testRemoveJob inspects a job in each of its states, and checks that it can be removed only after
+// its end, which frees its tasks and its ID.
 func testRemoveJob(t *testing.T, s *suite) {
 	ctx, name := t.Context(), newHandlerName()
 	id, err := s.OpenJob(ctx, tasks.JobSpec{})
@@ -74,8 +77,8 @@ func testRemoveJob(t *testing.T, s *suite) {
 	// inspect checks why the job waits, and that it stores about leastBytes.
 	inspect := func(cause string, leastBytes int64) {
 		t.Helper()
-		if j, err := s.InspectJob(ctx, id); err != nil || j.Waiting.Cause != cause || j.StoredBytes < leastBytes || j.StoredBytes > leastBytes+1000 {
-			t.Fatalf("%+v, %v; want the cause %q and about %d bytes", j, err, cause, leastBytes)
+		if job, err := s.InspectJob(ctx, id); err != nil || job.Waiting.Cause != cause || job.StoredBytes < leastBytes || job.StoredBytes > leastBytes+1000 {
+			t.Fatalf("%+v, %v; want the cause %q and about %d bytes", job, err, cause, leastBytes)
 		}
 	}
 	inspect("input", 0)
@@ -84,14 +87,14 @@ func testRemoveJob(t *testing.T, s *suite) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	inspect("handler", 20_000)
+	inspect("handler", 20_000) // no worker has the handler
 	if err := s.RemoveJob(ctx, id); !errors.Is(err, tasks.ErrConflict) {
 		t.Fatalf("the removal of an open job: %v", err)
 	}
 	if _, err := s.JobHandle(id).Cancel(ctx); err != nil {
 		t.Fatal(err)
 	}
-	inspect("", 20_000)
+	inspect("", 20_000) // a finished job waits for nothing
 	if err := s.Drop(ctx, list[0].ID); err != nil {
 		t.Fatal(err)
 	}

@@ -20,21 +20,21 @@ func testStates(t *testing.T, s *suite) {
 		}
 		return 1, nil
 	})
-	h, err := submit(t.Context(), s.Client, name, 1, tasks.Task{Retries: 1, Backoff: 300 * time.Millisecond})
+	submitted, err := submit(t.Context(), s.Client, name, 1, tasks.Task{Retries: 1, Backoff: 300 * time.Millisecond})
 	if err != nil {
 		t.Fatal(err)
 	}
 	var states []tasks.State
-	for e, err := range h.Watch(t.Context()) {
+	for event, err := range submitted.Watch(t.Context()) {
 		switch {
 		case err != nil:
 			t.Fatal(err)
-		case e.State != "":
-			states = append(states, e.State)
-		case e.Task != nil:
-			states = append(states, e.Task.State)
+		case event.State != "":
+			states = append(states, event.State)
+		case event.Task != nil:
+			states = append(states, event.Task.State)
 		}
-		if len(states) == 1 && e.State != "" { // the watch has started, so the task may start
+		if len(states) == 1 && event.State != "" { // the watch has started, so the task may start
 			s.serve(t, mux, tasks.WorkerOptions{})
 		}
 	}
@@ -51,28 +51,28 @@ func testClosedClient(t *testing.T, s *suite) {
 	begun := make(chan string, 2)
 	handle(mux, name, func(ctx context.Context, _ int) (int, error) {
 		begun <- tasks.FromContext(ctx).Task
-		if len(begun) == 1 { // the first attempt: nothing receives from begun
+		if len(begun) == 1 { // nothing receives from begun, so its length counts the attempts
 			<-ctx.Done()
 			return 0, context.Cause(ctx)
 		}
 		return 1, nil
 	})
-	c := s.dial(t)
+	client := s.dial(t)
 	served := make(chan error, 1)
-	go func() { served <- c.Serve(context.Background(), mux, tasks.WorkerOptions{}) }()
-	h, err := submit(t.Context(), s.Client, name, 1, tasks.Task{})
+	go func() { served <- client.Serve(context.Background(), mux, tasks.WorkerOptions{}) }()
+	submitted, err := submit(t.Context(), s.Client, name, 1, tasks.Task{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	s.eventually(t, "the task begins", func() bool { return len(begun) == 1 })
-	if err := c.Close(); err != nil {
+	if err := client.Close(); err != nil {
 		t.Error(err)
 	}
 	if err := receive(t, "Serve returns", served); !errors.Is(err, tasks.ErrClosed) {
 		t.Errorf("Serve returned %v", err)
 	}
 	s.serve(t, mux, tasks.WorkerOptions{})
-	if _, err := h.Wait(t.Context()); err != nil {
+	if _, err := submitted.Wait(t.Context()); err != nil {
 		t.Error(err)
 	}
 }

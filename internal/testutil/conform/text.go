@@ -18,8 +18,8 @@ const latin1 = "M\xfcller"
 // testInvalidText submits tasks with invalid text in each option, from a client and from a handler.
 // The farm refuses each one with an error that quotes the text, and everything else continues.
 func testInvalidText(t *testing.T, s *suite) {
-	one := json.RawMessage("1")
-	texts := map[string]tasks.Task{
+	input := json.RawMessage("1")
+	invalidTasks := map[string]tasks.Task{
 		"ID":        {ID: latin1},
 		"Queue":     {Queue: latin1},
 		"Key":       {Key: latin1},
@@ -43,10 +43,10 @@ func testInvalidText(t *testing.T, s *suite) {
 		return 1, ctx.Err()
 	})
 	handle(mux, "submits", func(ctx context.Context, option string) (string, error) {
-		task := texts[option]
-		task.Handler, task.Input = "submits", one
+		task := invalidTasks[option]
+		task.Handler, task.Input = "submits", input
 		_, err := tasks.FromContext(ctx).Submit(task)
-		return strings.ToValidUTF8(fmt.Sprint(err), "?"), nil // the error can begin with the ID
+		return strings.ToValidUTF8(fmt.Sprint(err), "?"), nil // the error can contain the invalid ID unquoted
 	})
 	handle(mux, "returns", func(context.Context, int) (string, error) { return latin1, nil })
 	s.serve(t, mux, tasks.WorkerOptions{Slots: 4})
@@ -58,9 +58,9 @@ func testInvalidText(t *testing.T, s *suite) {
 		t.Fatal(err)
 	}
 	receive(t, "the task beside begins", begun)
-	begin := time.Now()
-	for option, task := range texts {
-		task.Handler, task.Input = "submits", one
+	start := time.Now()
+	for option, task := range invalidTasks {
+		task.Handler, task.Input = "submits", input
 		_, err := s.Submit(t.Context(), task)
 		if !errors.Is(err, tasks.ErrInvalid) || !strings.Contains(err.Error(), `M\xfcller`) {
 			t.Errorf("a client's %s: %v", option, err)
@@ -70,14 +70,15 @@ func testInvalidText(t *testing.T, s *suite) {
 			t.Errorf("a handler's %s: %s, %v", option, got, err)
 		}
 	}
+	// The other calls of a client refuse invalid text too.
 	for name, call := range map[string]func() error{
-		"Get":    func() error { _, err := s.Get(t.Context(), latin1); return err },
-		"Wait":   func() error { _, err := s.Wait(t.Context(), latin1); return err },
-		"Cancel": func() error { _, err := s.Cancel(t.Context(), latin1); return err },
-		"List":   func() error { _, err := s.List(t.Context(), tasks.Filter{Key: latin1}); return err },
+		"Get":    func() error { return errorOf(s.Get(t.Context(), latin1)) },
+		"Wait":   func() error { return errorOf(s.Wait(t.Context(), latin1)) },
+		"Cancel": func() error { return errorOf(s.Cancel(t.Context(), latin1)) },
+		"List":   func() error { return errorOf(s.List(t.Context(), tasks.Filter{Key: latin1})) },
 		"Queue":  func() error { return s.PauseQueue(t.Context(), latin1) },
 		"Watch": func() (err error) {
-			for _, err = range s.Watch(t.Context(), latin1) {
+			for _, err = range s.Watch(t.Context(), latin1) { // keeps the last error
 			}
 			return err
 		},
@@ -86,12 +87,12 @@ func testInvalidText(t *testing.T, s *suite) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if took := time.Since(begin); took > 20*time.Second {
+	if took := time.Since(start); took > 20*time.Second {
 		t.Errorf("the refusals took %v", took)
 	}
 	close(release)
-	if i, err := beside.Wait(t.Context()); err != nil || i.Attempt != 1 {
-		t.Errorf("the task beside: attempt %d, %v", i.Attempt, err)
+	if info, err := beside.Wait(t.Context()); err != nil || info.Attempt != 1 {
+		t.Errorf("the task beside: attempt %d, %v", info.Attempt, err)
 	}
 }
 
@@ -113,15 +114,15 @@ func testAnyBytes(t *testing.T, s *suite) {
 	})
 	s.serve(t, mux, tasks.WorkerOptions{})
 	for _, how := range []string{"error", "panic", "long"} {
-		h, err := submit(t.Context(), s.Client, "fails", how, tasks.Task{Retries: 1, Backoff: -1})
+		submitted, err := submit(t.Context(), s.Client, "fails", how, tasks.Task{Retries: 1, Backoff: -1})
 		if err != nil {
 			t.Fatal(err)
 		}
-		i, err := h.Wait(t.Context())
+		info, err := submitted.Wait(t.Context())
 		failure, ok := errors.AsType[*tasks.TaskError](err)
 		switch {
-		case !ok || i.Attempt != 2 || i.Stdout != latin1:
-			t.Errorf("%s: attempt %d, output %q, %v", how, i.Attempt, i.Stdout, err)
+		case !ok || info.Attempt != 2 || info.Stdout != latin1:
+			t.Errorf("%s: attempt %d, output %q, %v", how, info.Attempt, info.Stdout, err)
 		case how == "long" && (!strings.HasSuffix(failure.Message, "ü...") || strings.Contains(failure.Message, "\uFFFD")):
 			t.Errorf("the long message ends with %q", failure.Message[len(failure.Message)-10:])
 		case how != "long" && failure.Message != latin1:
@@ -140,12 +141,14 @@ func testRawResult(t *testing.T, s *suite) {
 	})
 	s.serve(t, mux, tasks.WorkerOptions{})
 	for text, valid := range map[string]bool{`{"a":1}`: true, "null": true, "": true, "{": false, "x": false} {
-		i, err := s.Run(t.Context(), tasks.Task{Handler: "raw", Input: must(json.Marshal(text)), Retries: 3})
-		if (err == nil) != valid || i.Attempt != 1 {
-			t.Errorf("%q: attempt %d, %v", text, i.Attempt, err)
+		info, err := s.Run(t.Context(), tasks.Task{Handler: "raw", Input: must(json.Marshal(text)), Retries: 3})
+		if (err == nil) != valid || info.Attempt != 1 {
+			t.Errorf("%q: attempt %d, %v", text, info.Attempt, err)
 		}
 	}
 }
+
+func errorOf[T any](_ T, err error) error { return err }
 
 func must[T any](v T, err error) T {
 	if err != nil {

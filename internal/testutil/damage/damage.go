@@ -20,8 +20,8 @@ const (
 	headerBytes  = 16
 	elementBytes = 16
 	metaBytes    = 64
-	numberBytes  = 8
-	bucketBytes  = 16
+	numberBytes  = 8  // a page number in a free list
+	bucketBytes  = 16 // the header of a bucket
 
 	branchKind   = 0x01
 	leafKind     = 0x02
@@ -51,37 +51,44 @@ func Copies(file []byte, structure []int) iter.Seq2[string, []byte] {
 	return func(yield func(string, []byte) bool) {
 		r := rand.New(rand.NewPCG(seeds.Chosen(), 0))
 		used := len(bytes.TrimRight(file, "\x00"))
-		var bits []int // positions of the bits to invert
-		for _, at := range structure {
-			if tier.IsNightly && file[at] != 0 {
-				for bit := range 8 {
-					bits = append(bits, 8*at+bit)
-				}
-			} else if tier.IsNightly || r.IntN(zeroShare) == 0 || (file[at] != 0 && r.IntN(otherShare) == 0) {
-				bits = append(bits, 8*at+r.IntN(8))
-			}
-		}
-		for n := seeds.Count(fewBytes, allBytes); n > 0; {
+		bits := structureBits(r, file, structure)
+		for left := seeds.Count(fewBytes, allBytes); left > 0; {
 			if at := r.IntN(used); file[at] != 0 { // most zero bytes are unused
 				bits = append(bits, 8*at+r.IntN(8))
-				n--
+				left--
 			}
 		}
-		b := bytes.Clone(file)
+		damaged := bytes.Clone(file)
 		for _, bit := range bits {
-			b[bit/8] ^= 1 << (bit % 8)
-			if !yield(fmt.Sprintf("bit %d of byte %d is inverted", bit%8, bit/8), b) {
+			damaged[bit/8] ^= 1 << (bit % 8)
+			if !yield(fmt.Sprintf("bit %d of byte %d is inverted", bit%8, bit/8), damaged) {
 				return
 			}
-			b[bit/8] = file[bit/8]
+			damaged[bit/8] = file[bit/8]
 		}
 		for range seeds.Count(fewCuts, allCuts) {
 			at := 1 + r.IntN(used-1)
-			if !yield(fmt.Sprintf("the file is cut to %d bytes", at), b[:at]) {
+			if !yield(fmt.Sprintf("the file is cut to %d bytes", at), damaged[:at]) {
 				return
 			}
 		}
 	}
+}
+
+// structureBits returns the positions of the bits that Copies inverts in the structure of a file.
+func structureBits(r *rand.Rand, file []byte, structure []int) (bits []int) {
+	for _, at := range structure {
+		isZero := file[at] == 0
+		switch {
+		case tier.IsNightly && !isZero:
+			for bit := range 8 {
+				bits = append(bits, 8*at+bit)
+			}
+		case tier.IsNightly, r.IntN(zeroShare) == 0, !isZero && r.IntN(otherShare) == 0:
+			bits = append(bits, 8*at+r.IntN(8))
+		}
+	}
+	return bits
 }
 
 // ReadBolt returns an intact bbolt file without its unused end, and the offsets of its structure:
@@ -93,13 +100,14 @@ func ReadBolt(t *testing.T, path string) (file []byte, structure []int) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	size := os.Getpagesize()
+	pageBytes := os.Getpagesize()
 	const pagesAt = 56 // in a meta page: the offset of the number of used pages
-	pages := max(binary.NativeEndian.Uint64(file[pagesAt:]), binary.NativeEndian.Uint64(file[size+pagesAt:]))
-	file = file[:int(pages)*size]
-	for at := 0; at < len(file); at += size {
+	// The first two pages are meta pages, and either can be the newer one.
+	pages := max(binary.NativeEndian.Uint64(file[pagesAt:]), binary.NativeEndian.Uint64(file[pageBytes+pagesAt:]))
+	file = file[:int(pages)*pageBytes]
+	for at := 0; at < len(file); at += pageBytes {
 		// A page begins with its number, unless it continues the previous page.
-		if binary.NativeEndian.Uint64(file[at:]) == uint64(at/size) {
+		if binary.NativeEndian.Uint64(file[at:]) == uint64(at/pageBytes) {
 			structure = appendPage(structure, file, at)
 		}
 	}
@@ -118,8 +126,9 @@ func appendPage(offsets []int, file []byte, at int) []int {
 			offsets = append(offsets, i)
 		}
 	}
-	number := func(at int) int { return int(binary.NativeEndian.Uint32(file[at:])) }
-	kind, count := binary.NativeEndian.Uint16(file[at+8:]), int(binary.NativeEndian.Uint16(file[at+10:]))
+	uint32At := func(at int) int { return int(binary.NativeEndian.Uint32(file[at:])) }
+	kind := binary.NativeEndian.Uint16(file[at+8:])
+	count := int(binary.NativeEndian.Uint16(file[at+10:]))
 	add(at, headerBytes)
 	at += headerBytes
 	switch kind {
@@ -129,19 +138,20 @@ func appendPage(offsets []int, file []byte, at int) []int {
 		add(at, count*numberBytes)
 	case branchKind:
 		add(at, count*elementBytes)
-		for e := at; e < at+count*elementBytes; e += elementBytes {
-			add(e+number(e), number(e+4))
+		for element := at; element < at+count*elementBytes; element += elementBytes {
+			key, keyBytes := element+uint32At(element), uint32At(element+4)
+			add(key, keyBytes)
 		}
 	case leafKind:
 		add(at, count*elementBytes)
-		for e := at; e < at+count*elementBytes; e += elementBytes {
-			key, keyBytes := e+number(e+4), number(e+8)
-			if number(e) == 0 { // without flags, the value is not a bucket
+		for element := at; element < at+count*elementBytes; element += elementBytes {
+			key, keyBytes := element+uint32At(element+4), uint32At(element+8)
+			if flags := uint32At(element); flags == 0 { // without flags, the value is not a bucket
 				add(key+keyBytes-1, 1)
 				continue
 			}
 			add(key, keyBytes+bucketBytes)
-			if number(e+12) > bucketBytes { // a small bucket has its page inside its value
+			if valueBytes := uint32At(element + 12); valueBytes > bucketBytes { // a small bucket has its page inside its value
 				offsets = appendPage(offsets, file, key+keyBytes+bucketBytes)
 			}
 		}

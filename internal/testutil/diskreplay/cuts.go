@@ -59,27 +59,24 @@ func (r *Recording) Cuts(t testing.TB) iter.Seq[*Cut] {
 			t.Fatal(err)
 		}
 		var marks []string
-		cut := func(before string, torn, powerFailed bool) bool {
-			return yield(&Cut{slices.Clone(marks), before, torn, powerFailed, d})
+		// emit completes a cut with the present state, and yields it.
+		emit := func(cut Cut) bool {
+			cut.Marks, cut.disk = slices.Clone(marks), d
+			return yield(&cut)
 		}
 		for _, c := range r.changes {
-			switch c.kind {
-			case mark:
+			if c.kind == mark {
 				marks = append(marks, string(c.data))
 				continue
-			case syncFile, syncFolder:
-				if !cut(c.String(), false, true) { // the power fails
-					return
-				}
-			default:
-				if !cut(c.String(), false, false) { // the process is killed
-					return
-				}
 			}
-			for _, part := range torn(c) {
+			isSync := c.kind == syncFile || c.kind == syncFolder
+			if !emit(Cut{Before: c.String(), PowerFailed: isSync}) {
+				return
+			}
+			for _, part := range tornWrites(c) {
 				undo := d.undoWrite(part)
 				d.apply(part)
-				ok := cut(fmt.Sprintf("the end of %v, of which %d bytes are written", c, len(part.data)), true, false)
+				ok := emit(Cut{Before: fmt.Sprintf("the end of %v, of which %d bytes are written", c, len(part.data)), Torn: true})
 				undo()
 				if !ok {
 					return
@@ -87,27 +84,29 @@ func (r *Recording) Cuts(t testing.TB) iter.Seq[*Cut] {
 			}
 			d.apply(c)
 		}
-		_ = cut("the end", false, false) && cut("the end", false, true)
+		if emit(Cut{Before: "the end"}) {
+			emit(Cut{Before: "the end", PowerFailed: true})
+		}
 	}
 }
 
-// frame is the size in bytes of the smallest unit that is written completely. File formats
-// with records rely on it.
-const frame = 8
+// atomicWriteBytes is the size in bytes of the smallest unit that is written completely. File
+// formats with records rely on it.
+const atomicWriteBytes = 8
 
-// torn returns the parts of a write that can be complete when a process is killed: half of
-// it, and all but its last frame.
-func torn(c change) []change {
-	if c.kind != write || len(c.data) <= 2*frame {
+// tornWrites returns the parts of a write that can be complete when a process is killed: half of
+// it, and all but its last atomicWriteBytes.
+func tornWrites(c change) []change {
+	if c.kind != write || len(c.data) <= 2*atomicWriteBytes {
 		return nil
 	}
 	half, most := c, c
-	half.data = c.data[:len(c.data)/2/frame*frame]
-	most.data = c.data[:len(c.data)-frame]
+	half.data = c.data[:len(c.data)/2/atomicWriteBytes*atomicWriteBytes]
+	most.data = c.data[:len(c.data)-atomicWriteBytes]
 	return []change{half, most}
 }
 
-// undoWrite returns a function that reverts the write c.
+// undoWrite is called before the write c is applied, and returns a function that reverts it.
 func (d *disk) undoWrite(c change) (undo func()) {
 	f := d.files[c.path]
 	if f == nil {

@@ -11,9 +11,13 @@ import (
 	"strings"
 )
 
+// This file models a folder in memory, on which recorded changes are replayed. The model keeps both
+// what processes see and what was synced, so it can show the result of a kill or of a power
+// failure.
+
 // change is one change in a folder. Paths are relative to the folder.
 type change struct {
-	kind operationKind
+	kind changeKind
 	path string
 	to   string // new path of a rename or link
 	at   int64  // offset of a write, an allocation or a hole; size of a truncation
@@ -21,11 +25,11 @@ type change struct {
 	data []byte // content of a write, or text of a mark
 }
 
-type operationKind int
+type changeKind int
 
 const (
-	create operationKind = iota // creates an empty file if none exists
-	clear                       // creates an empty file, or empties the existing one
+	create        changeKind = iota // creates an empty file if none exists
+	createOrEmpty                   // creates an empty file, or empties the existing one
 	write
 	truncate
 	allocate // extends the file to at+size bytes
@@ -56,20 +60,20 @@ func (c change) String() string {
 
 // file is a file or a folder, with its content and the content that was synced.
 type file struct {
-	folder bool
-	data   []byte
-	synced []byte
+	isFolder bool
+	data     []byte
+	synced   []byte
 }
 
 // disk is a folder with its files. It also tracks the state that remains after a power
 // failure.
 type disk struct {
-	files  map[string]*file
+	files  map[string]*file // by path; two links share one file
 	synced map[string]*file // folder entries that were synced
 }
 
 func newDisk() *disk {
-	root := &file{folder: true}
+	root := &file{isFolder: true}
 	return &disk{files: map[string]*file{".": root}, synced: map[string]*file{".": root}}
 }
 
@@ -84,8 +88,8 @@ func readDisk(root string) (*disk, error) {
 		if err != nil || name == "." {
 			return err
 		}
-		f := &file{folder: e.IsDir()}
-		if !f.folder {
+		f := &file{isFolder: e.IsDir()}
+		if !f.isFolder {
 			if f.data, err = os.ReadFile(path); err != nil {
 				return err
 			}
@@ -104,13 +108,13 @@ func (d *disk) apply(c change) {
 	switch c.kind {
 	case makeFolder:
 		if f == nil {
-			d.files[c.path] = &file{folder: true}
+			d.files[c.path] = &file{isFolder: true}
 		}
 		return
-	case create, clear:
+	case create, createOrEmpty:
 		if f == nil {
 			d.files[c.path] = &file{}
-		} else if c.kind == clear {
+		} else if c.kind == createOrEmpty {
 			f.data = nil
 		}
 		return
@@ -136,7 +140,7 @@ func (d *disk) apply(c change) {
 		}
 	case syncFile:
 		f.synced = slices.Clone(f.data)
-	case syncFolder:
+	case syncFolder: // makes the present entries of the folder durable, but not their content
 		inside := func(path string, _ *file) bool { return path != "." && filepath.Dir(path) == c.path }
 		maps.DeleteFunc(d.synced, inside)
 		for path, f := range d.files {
@@ -159,9 +163,9 @@ func (d *disk) apply(c change) {
 // extend grows the content to at least size bytes. It clears the new bytes, because the
 // slice can contain old content behind its end.
 func (f *file) extend(size int64) {
-	if have := int64(len(f.data)); size > have {
-		f.data = slices.Grow(f.data, int(size-have))[:size]
-		copy(f.data[have:], make([]byte, size-have))
+	if oldSize := int64(len(f.data)); size > oldSize {
+		f.data = slices.Grow(f.data, int(size-oldSize))[:size]
+		copy(f.data[oldSize:], make([]byte, size-oldSize))
 	}
 }
 
@@ -177,7 +181,7 @@ func (d *disk) store(root string, powerFailed bool) error {
 			continue
 		}
 		f, to := files[path], filepath.Join(root, path)
-		if f.folder {
+		if f.isFolder {
 			if err := os.MkdirAll(to, 0o700); err != nil {
 				return err
 			}
@@ -223,14 +227,14 @@ func writeSparse(path string, data []byte) error {
 // difference describes one difference between two folders. It returns "" if they are equal.
 func difference(a, b *disk) string {
 	for _, path := range slices.Sorted(maps.Keys(a.files)) {
-		f, g := a.files[path], b.files[path]
+		inA, inB := a.files[path], b.files[path]
 		switch {
-		case g == nil:
+		case inB == nil:
 			return path + " is missing"
-		case f.folder != g.folder:
+		case inA.isFolder != inB.isFolder:
 			return path + " is a folder in one only"
-		case !bytes.Equal(f.data, g.data):
-			return fmt.Sprintf("%s differs: %d and %d bytes", path, len(f.data), len(g.data))
+		case !bytes.Equal(inA.data, inB.data):
+			return fmt.Sprintf("%s differs: %d and %d bytes", path, len(inA.data), len(inB.data))
 		}
 	}
 	for path := range b.files {

@@ -17,32 +17,34 @@ import (
 // installs a filter, and passes the filter's listener to the parent. The kernel then stops the
 // child at each call that can change a file, until the parent has read the arguments from /proc.
 
-// reported contains the system calls that Go programs use to change files.
-var reported = []uint32{
+// reportedCalls contains the system calls that Go programs use to change files.
+var reportedCalls = []uint32{
 	unix.SYS_OPENAT, unix.SYS_WRITE, unix.SYS_PWRITE64, unix.SYS_FTRUNCATE, unix.SYS_FALLOCATE, unix.SYS_FSYNC,
 	unix.SYS_FDATASYNC, unix.SYS_RENAMEAT, unix.SYS_RENAMEAT2, unix.SYS_UNLINKAT, unix.SYS_MKDIRAT, unix.SYS_LINKAT,
 }
 
-// refused contains system calls that cannot be recorded. Go programs use other calls if
+// refusedCalls contains system calls that cannot be recorded. Go programs use other calls if
 // these fail.
-var refused = []uint32{unix.SYS_COPY_FILE_RANGE, unix.SYS_SENDFILE, unix.SYS_SPLICE}
+var refusedCalls = []uint32{unix.SYS_COPY_FILE_RANGE, unix.SYS_SENDFILE, unix.SYS_SPLICE}
 
 // handOverNotifications makes the kernel delay the reported system calls of this process
 // until the process at the other end of the socket has answered.
 func handOverNotifications(socket int) error {
 	program := []unix.SockFilter{{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS}} // loads the number of the system call
-	// For each call, answer adds a comparison and a return. Jf skips the return if the numbers
+	// For each call, addRules adds a comparison and a return. Jf skips the return if the numbers
 	// differ.
-	answer := func(calls []uint32, with uint32) {
+	addRules := func(calls []uint32, action uint32) {
 		for _, call := range calls {
 			program = append(program,
 				unix.SockFilter{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: call, Jf: 1},
-				unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: with})
+				unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: action})
 		}
 	}
-	answer(reported, unix.SECCOMP_RET_USER_NOTIF)
-	answer(refused, unix.SECCOMP_RET_ERRNO|uint32(unix.ENOSYS))
+	addRules(reportedCalls, unix.SECCOMP_RET_USER_NOTIF)
+	addRules(refusedCalls, unix.SECCOMP_RET_ERRNO|uint32(unix.ENOSYS))
 	program = append(program, unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ALLOW})
+	// A filter needs NO_NEW_PRIVS, which belongs to a thread, so both calls must run on the same
+	// thread. TSYNC then extends the filter to all threads.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
@@ -63,13 +65,13 @@ func handOverNotifications(socket int) error {
 
 // notification is struct seccomp_notif, and response is struct seccomp_notif_resp.
 type notification struct {
-	id    uint64
-	pid   uint32
-	_     uint32
-	call  int32
-	_     uint32
-	_     uint64
-	parms [6]uint64
+	id     uint64
+	pid    uint32
+	_      uint32
+	number int32
+	_      uint32
+	_      uint64
+	args   [6]uint64
 }
 
 type response struct {
@@ -82,23 +84,15 @@ type response struct {
 // listen receives the notification listener from the child. It lets each system call
 // continue after the recorder has recorded it.
 func listen(socket *os.File, r *recorder) ([]change, error) {
-	rights := make([]byte, unix.CmsgSpace(4))
-	n, _, _, _, err := unix.Recvmsg(int(socket.Fd()), make([]byte, 1), rights, unix.MSG_CMSG_CLOEXEC)
-	if err != nil || n == 0 {
-		return nil, errors.Join(err, errors.New("the child ended before it could be recorded"))
-	}
-	messages, err := unix.ParseSocketControlMessage(rights)
+	listener, err := receiveListener(socket)
 	if err != nil {
 		return nil, err
 	}
-	fds, err := unix.ParseUnixRights(&messages[0])
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = unix.Close(fds[0]) }()
+	defer func() { _ = unix.Close(listener) }()
 	for {
-		poll := []unix.PollFd{{Fd: int32(fds[0]), Events: unix.POLLIN}}
-		if _, err := unix.Poll(poll, -1); errors.Is(err, unix.EINTR) {
+		const noTimeout = -1
+		poll := []unix.PollFd{{Fd: int32(listener), Events: unix.POLLIN}}
+		if _, err := unix.Poll(poll, noTimeout); errors.Is(err, unix.EINTR) {
 			continue
 		} else if err != nil {
 			return nil, err
@@ -107,20 +101,38 @@ func listen(socket *os.File, r *recorder) ([]change, error) {
 			return r.changes, nil // the last process with the filter has ended
 		}
 		var call notification
-		if err := ioctl(fds[0], unix.SECCOMP_IOCTL_NOTIF_RECV, unsafe.Pointer(&call)); err != nil {
+		if err := ioctl(listener, unix.SECCOMP_IOCTL_NOTIF_RECV, unsafe.Pointer(&call)); err != nil {
 			if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.EINTR) {
 				continue // the thread was killed
 			}
 			return nil, err
 		}
-		if err := r.see(&call); err != nil {
+		if err := r.recordCall(&call); err != nil {
 			return nil, err
 		}
 		answer := response{id: call.id, flags: unix.SECCOMP_USER_NOTIF_FLAG_CONTINUE}
-		if err := ioctl(fds[0], unix.SECCOMP_IOCTL_NOTIF_SEND, unsafe.Pointer(&answer)); err != nil && !errors.Is(err, unix.ENOENT) {
+		if err := ioctl(listener, unix.SECCOMP_IOCTL_NOTIF_SEND, unsafe.Pointer(&answer)); err != nil && !errors.Is(err, unix.ENOENT) {
 			return nil, err
 		}
 	}
+}
+
+// receiveListener returns the file descriptor that handOverNotifications sends.
+func receiveListener(socket *os.File) (fd int, err error) {
+	rights := make([]byte, unix.CmsgSpace(4)) // room for one file descriptor
+	n, _, _, _, err := unix.Recvmsg(int(socket.Fd()), make([]byte, 1), rights, unix.MSG_CMSG_CLOEXEC)
+	if err != nil || n == 0 {
+		return 0, errors.Join(err, errors.New("the child ended before it could be recorded"))
+	}
+	messages, err := unix.ParseSocketControlMessage(rights)
+	if err != nil {
+		return 0, err
+	}
+	fds, err := unix.ParseUnixRights(&messages[0])
+	if err != nil {
+		return 0, err
+	}
+	return fds[0], nil
 }
 
 func ioctl(fd int, request uintptr, argument unsafe.Pointer) error {
@@ -136,6 +148,7 @@ type recorder struct {
 	changes    []change
 }
 
+// add records a change of an absolute path, unless the path is outside the folder.
 func (r *recorder) add(path string, c change) {
 	if name, inside := relative(r.dir, path); inside {
 		c.path = name
@@ -143,54 +156,57 @@ func (r *recorder) add(path string, c change) {
 	}
 }
 
-// see records the change that a system call is about to make, if it is inside the folder.
-func (r *recorder) see(call *notification) error {
-	p := processID(call.pid)
-	a := call.parms // the arguments, in the order of each call's manual page
-	switch uint32(call.call) {
-	case unix.SYS_OPENAT:
-		flags := int(a[2])
+// recordCall records the change that a system call is about to make, if it is inside the folder.
+func (r *recorder) recordCall(call *notification) error {
+	thread := threadID(call.pid)
+	args := call.args // each case names them in their order
+	switch uint32(call.number) {
+	case unix.SYS_OPENAT: // folder, path, flags
+		flags := int(args[2])
 		if flags&(unix.O_CREAT|unix.O_TRUNC) == 0 {
 			return nil
 		}
-		path, err := p.path(a[0], a[1])
-		if err == nil && flags&unix.O_TRUNC != 0 {
-			r.add(path, change{kind: clear})
-		} else if err == nil {
-			r.add(path, change{kind: create})
+		path, err := thread.readPath(args[0], args[1])
+		if err != nil {
+			return err
 		}
-		return err
-	case unix.SYS_MKDIRAT:
-		path, err := p.path(a[0], a[1])
+		kind := create
+		if flags&unix.O_TRUNC != 0 {
+			kind = createOrEmpty
+		}
+		r.add(path, change{kind: kind})
+		return nil
+	case unix.SYS_MKDIRAT: // folder, path
+		path, err := thread.readPath(args[0], args[1])
 		r.add(path, change{kind: makeFolder})
 		return err
-	case unix.SYS_UNLINKAT:
-		path, err := p.path(a[0], a[1])
+	case unix.SYS_UNLINKAT: // folder, path
+		path, err := thread.readPath(args[0], args[1])
 		r.add(path, change{kind: remove})
 		return err
-	case unix.SYS_RENAMEAT, unix.SYS_RENAMEAT2, unix.SYS_LINKAT:
+	case unix.SYS_RENAMEAT, unix.SYS_RENAMEAT2, unix.SYS_LINKAT: // old folder, old path, new folder, new path
 		kind := rename
-		if uint32(call.call) == unix.SYS_LINKAT {
+		if uint32(call.number) == unix.SYS_LINKAT {
 			kind = link
 		}
-		from, err1 := p.path(a[0], a[1])
-		to, err2 := p.path(a[2], a[3])
+		from, err1 := thread.readPath(args[0], args[1])
+		to, err2 := thread.readPath(args[2], args[3])
 		to, _ = relative(r.dir, to)
 		r.add(from, change{kind: kind, to: to})
 		return errors.Join(err1, err2)
 	}
-	path := p.open(a[0]) // all remaining calls begin with a file descriptor
+	path := thread.pathOfFD(args[0]) // all remaining calls begin with a file descriptor
 	if _, inside := relative(r.dir, path); !inside && path != r.marks {
 		return nil
 	}
-	return r.seeFile(uint32(call.call), p, path, a)
+	return r.recordFileCall(uint32(call.number), thread, path, args)
 }
 
-// seeFile records a call on an open file or folder.
-func (r *recorder) seeFile(call uint32, p processID, path string, a [6]uint64) error {
+// recordFileCall records a call on an open file or folder.
+func (r *recorder) recordFileCall(call uint32, thread threadID, path string, args [6]uint64) error {
 	switch call {
-	case unix.SYS_WRITE, unix.SYS_PWRITE64:
-		data, err := p.memory(a[1], int(a[2]))
+	case unix.SYS_WRITE, unix.SYS_PWRITE64: // file, buffer, size, offset
+		data, err := thread.readMemory(args[1], int(args[2]))
 		if err != nil {
 			return err
 		}
@@ -198,24 +214,25 @@ func (r *recorder) seeFile(call uint32, p processID, path string, a [6]uint64) e
 			r.changes = append(r.changes, change{kind: mark, data: data})
 			return nil
 		}
-		at := int64(a[3]) // only pwrite has an offset
+		at := int64(args[3]) // only pwrite has an offset
 		if call == unix.SYS_WRITE {
-			if at, err = p.position(a[0]); err != nil {
+			if at, err = thread.position(args[0]); err != nil {
 				return err
 			}
 		}
 		r.add(path, change{kind: write, at: at, data: data})
-	case unix.SYS_FTRUNCATE:
-		r.add(path, change{kind: truncate, at: int64(a[1])})
+	case unix.SYS_FTRUNCATE: // file, size
+		r.add(path, change{kind: truncate, at: int64(args[1])})
 	case unix.SYS_FALLOCATE:
-		switch a[1] {
+		mode, at, size := args[1], int64(args[2]), int64(args[3])
+		switch mode {
 		case 0:
-			r.add(path, change{kind: allocate, at: int64(a[2]), size: int64(a[3])})
+			r.add(path, change{kind: allocate, at: at, size: size})
 		case unix.FALLOC_FL_PUNCH_HOLE | unix.FALLOC_FL_KEEP_SIZE:
-			r.add(path, change{kind: punch, at: int64(a[2]), size: int64(a[3])})
+			r.add(path, change{kind: punch, at: at, size: size})
 		case unix.FALLOC_FL_KEEP_SIZE: // changes no content
 		default:
-			return fmt.Errorf("fallocate of mode %d cannot be recorded", a[1])
+			return fmt.Errorf("fallocate of mode %d cannot be recorded", mode)
 		}
 	case unix.SYS_FSYNC, unix.SYS_FDATASYNC:
 		if info, err := os.Stat(path); err == nil && info.IsDir() {
@@ -227,23 +244,23 @@ func (r *recorder) seeFile(call uint32, p processID, path string, a [6]uint64) e
 	return nil
 }
 
-// processID reads the arguments of a system call. Its value is the ID of the thread that
-// makes the call.
-type processID uint32
+// threadID identifies a thread that is stopped in a system call. Its methods read from /proc what
+// the arguments of that call refer to.
+type threadID uint32
 
-func (p processID) proc(rest ...string) string {
-	return filepath.Join(append([]string{"/proc", strconv.Itoa(int(p))}, rest...)...)
+func (t threadID) procPath(rest ...string) string {
+	return filepath.Join(append([]string{"/proc", strconv.Itoa(int(t))}, rest...)...)
 }
 
-// open returns the path of an open file. If the file was removed, that path does not exist.
-func (p processID) open(fd uint64) string {
-	path, _ := os.Readlink(p.proc("fd", strconv.Itoa(int(int32(fd)))))
+// pathOfFD returns the path of an open file. If the file was removed, that path does not exist.
+func (t threadID) pathOfFD(fd uint64) string {
+	path, _ := os.Readlink(t.procPath("fd", strconv.Itoa(int(int32(fd)))))
 	return path
 }
 
-// path returns the path argument at address, which is relative to an open folder.
-func (p processID) path(folder, address uint64) (string, error) {
-	b, err := p.memory(address, unix.PathMax)
+// readPath returns the path argument at address, which is relative to an open folder.
+func (t threadID) readPath(folder, address uint64) (string, error) {
+	b, err := t.readMemory(address, unix.PathMax)
 	if err != nil {
 		return "", err
 	}
@@ -251,15 +268,15 @@ func (p processID) path(folder, address uint64) (string, error) {
 	if filepath.IsAbs(name) {
 		return filepath.Clean(name), nil
 	}
-	base := p.open(folder)
+	base := t.pathOfFD(folder)
 	if int32(folder) == unix.AT_FDCWD {
-		base, err = os.Readlink(p.proc("cwd"))
+		base, err = os.Readlink(t.procPath("cwd"))
 	}
 	return filepath.Join(base, name), err
 }
 
-func (p processID) memory(address uint64, size int) ([]byte, error) {
-	f, err := os.Open(p.proc("mem"))
+func (t threadID) readMemory(address uint64, size int) ([]byte, error) {
+	f, err := os.Open(t.procPath("mem"))
 	if err != nil {
 		return nil, err
 	}
@@ -273,8 +290,8 @@ func (p processID) memory(address uint64, size int) ([]byte, error) {
 }
 
 // position returns the offset at which the next write to a file begins.
-func (p processID) position(fd uint64) (int64, error) {
-	b, err := os.ReadFile(p.proc("fdinfo", strconv.Itoa(int(int32(fd)))))
+func (t threadID) position(fd uint64) (int64, error) {
+	b, err := os.ReadFile(t.procPath("fdinfo", strconv.Itoa(int(int32(fd)))))
 	if err != nil {
 		return 0, err
 	}

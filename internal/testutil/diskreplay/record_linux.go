@@ -24,7 +24,8 @@ const (
 )
 
 // Record runs code in a child process and records its changes to the folder that it
-// receives. prepare, if not nil, fills the folder first.
+// receives. prepare, if not nil, fills the folder first. The code can call mark to report its
+// progress, for example after an acknowledged write; each Cut has the marks before it.
 //
 // The child process is this test binary, and it runs the calling test. So all code of the
 // test before Record also runs in the child. A test or subtest can record only once.
@@ -54,7 +55,7 @@ func Record(t testing.TB, prepare func(dir string) error, code func(dir string, 
 		t.Fatal(err)
 	}
 	r := &Recording{start: before.clone}
-	if r.changes, err = record(t.Name(), dir); err != nil {
+	if r.changes, err = recordChild(t.Name(), dir); err != nil {
 		t.Fatal(err)
 	}
 	r.check(t, dir)
@@ -64,7 +65,7 @@ func Record(t testing.TB, prepare func(dir string) error, code func(dir string, 
 // check fails the test if the recording does not reproduce the folder.
 func (r *Recording) check(t testing.TB, dir string) {
 	t.Helper()
-	is, err := readDisk(dir)
+	actual, err := readDisk(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -72,8 +73,8 @@ func (r *Recording) check(t testing.TB, dir string) {
 	for _, c := range r.changes {
 		replayed.apply(c)
 	}
-	if d := difference(replayed, is); d != "" {
-		t.Fatalf("the recording is not complete: %s", d)
+	if diff := difference(replayed, actual); diff != "" {
+		t.Fatalf("the recording is not complete: %s", diff)
 	}
 }
 
@@ -82,7 +83,8 @@ func runRecorded(code func(string, func(string)) error) {
 	dir := os.Getenv(folderVariable)
 	marks, err := os.Create(filepath.Join(filepath.Dir(dir), marksFile))
 	if err == nil {
-		err = handOverNotifications(3) // the socket from ExtraFiles
+		const socket = 3 // the first of the ExtraFiles that recordChild passes
+		err = handOverNotifications(socket)
 	}
 	if err == nil {
 		err = code(dir, func(text string) {
@@ -98,15 +100,15 @@ func runRecorded(code func(string, func(string)) error) {
 	os.Exit(0)
 }
 
-// record starts the child process and answers its notifications until it ends.
-func record(test, dir string) ([]change, error) {
+// recordChild starts the child process and answers its notifications until it ends.
+func recordChild(test, dir string) ([]change, error) {
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return nil, err
 	}
 	ours, theirs := os.NewFile(uintptr(pair[0]), "ours"), os.NewFile(uintptr(pair[1]), "theirs")
 	defer ours.Close()
-	var pattern []string
+	var pattern []string // selects exactly this test or subtest
 	for _, name := range strings.Split(test, "/") {
 		pattern = append(pattern, "^"+regexp.QuoteMeta(name)+"$")
 	}
@@ -124,17 +126,17 @@ func record(test, dir string) ([]change, error) {
 	if err != nil {
 		_ = child.Process.Kill()
 	}
-	if ended := child.Wait(); err != nil || ended != nil {
-		return nil, fmt.Errorf("recording: %w\n%s", errors.Join(err, ended), output.Bytes())
+	if waitErr := child.Wait(); err != nil || waitErr != nil {
+		return nil, fmt.Errorf("recording: %w\n%s", errors.Join(err, waitErr), output.Bytes())
 	}
 	return changes, nil
 }
 
-// clone copies the folder.
+// clone copies the folder, with all its entries as synced.
 func (d *disk) clone() (*disk, error) {
 	c := newDisk()
 	for path, f := range d.files {
-		copied := &file{f.folder, bytes.Clone(f.data), bytes.Clone(f.synced)}
+		copied := &file{isFolder: f.isFolder, data: bytes.Clone(f.data), synced: bytes.Clone(f.synced)}
 		c.files[path], c.synced[path] = copied, copied
 	}
 	return c, nil

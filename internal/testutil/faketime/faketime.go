@@ -31,6 +31,7 @@ import (
 // settleTime is the time in which the goroutines of a test must end after its cleanup.
 const settleTime = time.Minute
 
+// network is set while Test runs.
 var network atomic.Pointer[memnet.Network]
 
 // Test is like synctest.Test. While f runs, package hosts listens and dials on a new network in
@@ -40,7 +41,7 @@ func Test(t *testing.T, f func(t *testing.T)) {
 	t.Helper()
 	t.Setenv("FARM_TEST_FAKE_TIME", "1") // nothing reads it, but package testing now refuses t.Parallel
 	if tier.IsRace {
-		// The runtime gives all timers of a bubble one context of the race detector. But a
+		// The runtime gives all timers of a synctest.Test one context of the race detector. But a
 		// goroutine that receives from an expired timer runs that timer on its own thread, and two
 		// threads in one context crash the detector with "ThreadSanitizer: CHECK failed". With one
 		// processor, only one thread runs a timer at a time.
@@ -54,7 +55,7 @@ func Test(t *testing.T, f func(t *testing.T)) {
 	restoreClock := clock.FollowFakeTime()
 	defer restoreClock()
 	synctest.Test(t, func(t *testing.T) {
-		t.Cleanup(func() { time.Sleep(settleTime) }) // the clock stops with the end of the test
+		t.Cleanup(func() { time.Sleep(settleTime) }) // runs last, and lets the timers of stopping goroutines fire
 		f(t)
 	})
 }

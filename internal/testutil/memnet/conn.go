@@ -16,7 +16,7 @@ const bufferBytes = 1 << 20
 
 // conn is one end of a connection.
 type conn struct {
-	at   netip.AddrPort
+	addr netip.AddrPort
 	peer *conn
 
 	changed       *sync.Cond   // both ends share it; its lock guards the fields below
@@ -28,12 +28,12 @@ type conn struct {
 
 func newPair(from, to netip.AddrPort) (near, far *conn) {
 	changed := sync.NewCond(new(sync.Mutex))
-	near, far = &conn{at: from, changed: changed}, &conn{at: to, changed: changed}
+	near, far = &conn{addr: from, changed: changed}, &conn{addr: to, changed: changed}
 	near.peer, far.peer = far, near
 	return near, far
 }
 
-func (c *conn) LocalAddr() net.Addr  { return net.TCPAddrFromAddrPort(c.at) }
+func (c *conn) LocalAddr() net.Addr  { return net.TCPAddrFromAddrPort(c.addr) }
 func (c *conn) RemoteAddr() net.Addr { return c.peer.LocalAddr() }
 
 func (c *conn) Read(b []byte) (int, error) {
@@ -42,11 +42,11 @@ func (c *conn) Read(b []byte) (int, error) {
 	for {
 		switch {
 		case c.closed:
-			return 0, opError("read", c.peer.at, net.ErrClosed)
+			return 0, opError("read", c.peer.addr, net.ErrClosed)
 		case hasPassed(c.readDeadline):
-			return 0, opError("read", c.peer.at, os.ErrDeadlineExceeded)
+			return 0, opError("read", c.peer.addr, os.ErrDeadlineExceeded)
 		case c.unread.Len() > 0 || len(b) == 0:
-			c.changed.Broadcast()
+			c.changed.Broadcast() // a Write of the peer may wait for room
 			return c.unread.Read(b)
 		case c.peer.closed:
 			return 0, io.EOF
@@ -61,11 +61,11 @@ func (c *conn) Write(b []byte) (written int, err error) {
 	for {
 		switch {
 		case c.closed:
-			return written, opError("write", c.peer.at, net.ErrClosed)
+			return written, opError("write", c.peer.addr, net.ErrClosed)
 		case hasPassed(c.writeDeadline):
-			return written, opError("write", c.peer.at, os.ErrDeadlineExceeded)
+			return written, opError("write", c.peer.addr, os.ErrDeadlineExceeded)
 		case c.peer.closed:
-			return written, opError("write", c.peer.at, os.NewSyscallError("write", syscall.EPIPE))
+			return written, opError("write", c.peer.addr, os.NewSyscallError("write", syscall.EPIPE))
 		}
 		if n := min(len(b)-written, bufferBytes-c.peer.unread.Len()); n > 0 {
 			c.peer.unread.Write(b[written : written+n])
@@ -99,7 +99,7 @@ func (c *conn) update(op string, change func()) error {
 	c.changed.L.Lock()
 	defer c.changed.L.Unlock()
 	if c.closed {
-		return opError(op, c.at, net.ErrClosed)
+		return opError(op, c.addr, net.ErrClosed)
 	}
 	change()
 	c.changed.Broadcast()

@@ -16,8 +16,8 @@ import (
 	"syscall"
 )
 
-// firstPort is the first port that a network chooses. The ports of real nodes in tests are much
-// higher, so a client that an earlier test has left behind reaches nothing here.
+// firstPort is the number above which a network chooses its ports. The ports of real nodes in tests
+// are much higher, so a client that an earlier test has left behind reaches nothing here.
 const firstPort = 1000
 
 var localhost = netip.AddrFrom4([4]byte{127, 0, 0, 1})
@@ -67,23 +67,23 @@ func (n *Network) resolve(address string) (netip.AddrPort, error) {
 
 // Listen listens on ip:port. Port 0 selects a free port.
 func (n *Network) Listen(address string) (net.Listener, error) {
-	at, err := netip.ParseAddrPort(address)
+	addr, err := netip.ParseAddrPort(address)
 	if err != nil {
 		return nil, &net.OpError{Op: "listen", Net: "tcp", Err: err}
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if at.Port() == 0 {
-		at = n.chooseLocked(at.Addr())
+	if addr.Port() == 0 {
+		addr = n.chooseLocked(addr.Addr())
 	}
-	if n.listeners[at] != nil {
-		return nil, opError("listen", at, os.NewSyscallError("bind", syscall.EADDRINUSE))
+	if n.listeners[addr] != nil {
+		return nil, opError("listen", addr, os.NewSyscallError("bind", syscall.EADDRINUSE))
 	}
 	if n.listeners == nil {
 		n.listeners = map[netip.AddrPort]*listener{}
 	}
-	l := &listener{network: n, at: at, changed: sync.NewCond(&n.mu)}
-	n.listeners[at] = l
+	l := &listener{network: n, addr: addr, changed: sync.NewCond(&n.mu)}
+	n.listeners[addr] = l
 	return l, nil
 }
 
@@ -114,20 +114,20 @@ func (n *Network) DialFrom(ctx context.Context, host netip.Addr, address string)
 	return near, nil
 }
 
-func opError(op string, at netip.AddrPort, err error) error {
-	return &net.OpError{Op: op, Net: "tcp", Addr: net.TCPAddrFromAddrPort(at), Err: err}
+func opError(op string, addr netip.AddrPort, err error) error {
+	return &net.OpError{Op: op, Net: "tcp", Addr: net.TCPAddrFromAddrPort(addr), Err: err}
 }
 
 type listener struct {
 	network *Network
-	at      netip.AddrPort
+	addr    netip.AddrPort
 
 	changed *sync.Cond // uses the lock of the network, which guards the fields below
 	backlog []*conn    // connections that Accept has not returned yet
 	closed  bool
 }
 
-func (l *listener) Addr() net.Addr { return net.TCPAddrFromAddrPort(l.at) }
+func (l *listener) Addr() net.Addr { return net.TCPAddrFromAddrPort(l.addr) }
 
 func (l *listener) Accept() (net.Conn, error) {
 	l.network.mu.Lock()
@@ -136,7 +136,7 @@ func (l *listener) Accept() (net.Conn, error) {
 		l.changed.Wait()
 	}
 	if l.closed {
-		return nil, opError("accept", l.at, net.ErrClosed)
+		return nil, opError("accept", l.addr, net.ErrClosed)
 	}
 	c := l.backlog[0]
 	l.backlog = l.backlog[1:]
@@ -148,10 +148,10 @@ func (l *listener) Close() error {
 	l.network.mu.Lock()
 	defer l.network.mu.Unlock()
 	if l.closed {
-		return opError("close", l.at, net.ErrClosed)
+		return opError("close", l.addr, net.ErrClosed)
 	}
 	l.closed = true
-	delete(l.network.listeners, l.at)
+	delete(l.network.listeners, l.addr)
 	for _, c := range l.backlog {
 		_ = c.Close() // nobody else can have closed it
 	}

@@ -17,10 +17,10 @@ import (
 	"farm/internal/testutil/tier"
 )
 
-// usual is the seed without RAPID_SEED. It is not 0, because for rapid 0 means a random seed.
-const usual = 1
+// defaultSeed is the seed without RAPID_SEED. It is not 0, because for rapid 0 means a random seed.
+const defaultSeed = 1
 
-var chosen uint64 = usual
+var chosen uint64 = defaultSeed
 
 func init() {
 	if text := os.Getenv("RAPID_SEED"); text != "" {
@@ -49,7 +49,7 @@ func Count(few, all int) int {
 // others.
 func Range(few, all int) iter.Seq[uint64] {
 	return func(yield func(uint64) bool) {
-		first := (chosen - usual) << 32 // each chosen seed has a range of its own
+		first := (chosen - defaultSeed) << 32 // each chosen seed has a range of its own
 		for i := range uint64(Count(few, all)) {
 			if !yield(first + i) {
 				return

@@ -13,16 +13,17 @@ func Declarations() []string { return []string{declarations, variables} }
 
 // VariableNames returns the names of the variables in the order of their declarations.
 func VariableNames() []string {
-	var out []string
+	var names []string
 	for _, m := range variableName.FindAllStringSubmatch(variables, -1) {
-		out = append(out, m[1]+m[2]) // one of the two groups is empty
+		names = append(names, m[1]+m[2]) // one of the two groups is empty
 	}
-	return out
+	return names
 }
 
 // variableName matches the two forms of declarations in variables.
 var variableName = regexp.MustCompile(`(?m)^(?:var (\w+) |(\w+) :=)`)
 
+// declarations is the first cell, with the imports and types.
 const declarations = `import (
 	"bytes"
 	"container/list"
@@ -163,6 +164,7 @@ func turn(s string, n int) string {
 	return s[n:] + s[:n]
 }`
 
+// variables is the second cell. Many of its variables share memory on purpose, which Check tests.
 const variables = `yes := true
 i8 := int8(-7)
 u16 := uint16(65000)
@@ -282,7 +284,7 @@ bad`
 // them have a value.
 func Cells(seed uint64, n int) []string {
 	r := rand.New(rand.NewPCG(seed, 0))
-	return distinct(n, func() string { return randomChanges(r) + fill(results[r.IntN(len(results))], r) })
+	return distinct(n, func() string { return randomChanges(r) + fill(resultExpressions[r.IntN(len(resultExpressions))], r) })
 }
 
 // Changes returns n different sequences of statements for a seed. Each one changes some
@@ -292,6 +294,7 @@ func Changes(seed uint64, n int) []string {
 	return distinct(n, func() string { return randomChanges(r) })
 }
 
+// distinct calls next until it has n different texts.
 func distinct(n int, next func() string) []string {
 	seen := map[string]bool{}
 	var out []string
@@ -304,6 +307,7 @@ func distinct(n int, next func() string) []string {
 	return out
 }
 
+// randomChanges returns lines that raise the variable steps, and run one to three of statements.
 func randomChanges(r *rand.Rand) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "steps += %d\n", 1+r.IntN(9))
@@ -329,7 +333,7 @@ func fill(template string, r *rand.Rand) string {
 	return b.String()
 }
 
-// statements contains statements that change the namespace. They cover all kinds of values
+// statements has templates of changes to the namespace, for fill. They cover all kinds of values
 // that a namespace must store.
 var statements = []string{
 	"yes = !yes", "i8 += #", "u16 *= #", "i64 = i64*3 + #", "u64 -= #", "f32 = f32*1.5 + #", "f64 = math.Mod(f64*#.5, 1e6)",
@@ -364,8 +368,8 @@ var statements = []string{
 	"whole[5] = rand.New(rand.NewSource(#)).Intn(100)",
 }
 
-// results contains expressions for the last line of a cell.
-var results = []string{
+// resultExpressions contains expressions for the last line of a cell.
+var resultExpressions = []string{
 	"whole", "left", "pt.Norm() + #", "counts", "fmt.Sprint(temp, level, text)", "trees.Sum()", "shape.Area()", "shapes[1].Area() + *inner",
 	"len(mixed)", "when", "large.String()", "lasting.String()", "wrapped.Error()", "errors.Is(wrapped, notfound)", "far", "derived", "matrix", "words",
 	"fault.Error() + named.String()", "fmt.Sprint(fault, faults[2], culprit)", "buffer.String() + builder.String()", "queue.Len()", "steps", "f64", "c128", "chain.Val*100 + chain.Prev.Val", "bag", "grid",

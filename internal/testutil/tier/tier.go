@@ -5,7 +5,8 @@
 //	make check     go test             also the tests that begin with tier.Gate(t)
 //	make nightly   go test -tags slow  also the tests that begin with tier.Nightly(t)
 //
-// The build tag only sets a constant, so the gate compiles and lints the nightly tests too.
+// The build tag only sets a constant, so the gate ("make check") compiles and lints the nightly
+// tests too.
 package tier
 
 import "testing"

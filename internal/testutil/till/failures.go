@@ -7,6 +7,8 @@ import (
 	"farm"
 )
 
+// These methods let tests cause each kind of failing message. A till sends the messages to itself.
+
 // Fail panics or returns an error.
 func (t *Till) Fail(panics bool) error {
 	if panics {
@@ -25,18 +27,18 @@ func (t *Till) Ignore(farm.Reply[struct{}]) {}
 // reply fails. Its last message is a timer for next month.
 func (t *Till) Spread(panics bool) {
 	if panics {
-		t.Balance = 1
+		t.Balance = 1 // Add(0) then returns 1, so FailReply panics
 	}
-	own := farm.To(farm.Namespace())
-	own.Send((*Till).Fail, panics)
-	own.After(time.Millisecond).Send((*Till).Fail, panics)
-	own.Named("soon").After(time.Millisecond).Send((*Till).Fail, panics)
-	own.Reply((*Till).Ignore).Send((*Till).Fail, panics)
-	own.Reply((*Till).FailReply).Send((*Till).Add, 0)
-	own.After(720*time.Hour).Send((*Till).Add, 100)
+	self := farm.To(farm.Namespace())
+	self.Send((*Till).Fail, panics)
+	self.After(time.Millisecond).Send((*Till).Fail, panics)
+	self.Named("soon").After(time.Millisecond).Send((*Till).Fail, panics)
+	self.Reply((*Till).Ignore).Send((*Till).Fail, panics)
+	self.Reply((*Till).FailReply).Send((*Till).Add, 0)
+	self.After(720*time.Hour).Send((*Till).Add, 100)
 }
 
-// Errand describes a message that fails.
+// Errand describes a message that fails, for Dispatch.
 type Errand struct {
 	Panics        bool
 	Name, Queue   string
@@ -47,7 +49,7 @@ type Errand struct {
 
 // Dispatch sends one message to its own till.
 func (t *Till) Dispatch(e Errand) {
-	t.Balance = 1
+	t.Balance = 1 // Add(0) then makes FailReply panic, and Add(-1) makes it return an error
 	m := farm.To(farm.Namespace()).With(farm.Task{Queue: e.Queue, Within: e.Within}).After(e.Delay)
 	switch {
 	case e.FailsInReply && e.Panics:

@@ -11,7 +11,7 @@ import (
 	"farm"
 )
 
-// Till holds money.
+// Till is a cash register.
 type Till struct {
 	Balance int
 	slips   []Slip
@@ -45,9 +45,10 @@ func (t *Till) Pay(_ context.Context, to string, amount int) error {
 	return nil
 }
 
-// File keeps a slip, and returns the length of its text.
+// File keeps a slip with the first 10 bytes of its text, and returns the length of the whole text.
 func (t *Till) File(s Slip) int {
-	s.Text, s.Counts = s.Text[:min(len(s.Text), 10)], map[string]int{"length": len(s.Text)}
+	s.Counts = map[string]int{"length": len(s.Text)}
+	s.Text = s.Text[:min(len(s.Text), 10)]
 	t.slips = append(t.slips, s)
 	return s.Counts["length"]
 }

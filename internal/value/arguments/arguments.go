@@ -15,7 +15,7 @@ import (
 // Stage has the parts of the arguments that are the same for all inputs of a task.
 type Stage struct {
 	Jobs  []string // the earlier job of each argument
-	Lists [][]byte // the last arguments, each of which has all results of its job; see AppendResult
+	Lists [][]byte // the last len(Lists) arguments, each with all results of its job; see AppendResult
 }
 
 // Size returns the bytes of the lists. The stage can be nil.
@@ -62,5 +62,5 @@ func AppendResult(b, json, exact []byte, isOutput bool) []byte {
 	return wire.AppendBytes(wire.AppendBytes(append(b, form), json), exact)
 }
 
-// Refusal returns the input that fails with a message.
+// Refusal returns a packed input for which Converter.Convert fails with the message.
 func Refusal(message string) []byte { return wire.AppendString([]byte{refusalForm}, message) }

@@ -19,25 +19,30 @@ import (
 // Input has the arguments of one call.
 type Input struct {
 	JSON  []byte // one value, or an array if there are several arguments
-	Exact []byte // the encoded values of which JSON lacks something, from frame.AppendExact; usually nil
+	Exact []byte // exact encodings of the values that JSON cannot express, from frame.AppendExact; usually nil
 }
 
 // Converter converts the inputs of one task. It is not safe for concurrent use.
 type Converter struct {
-	stage      *Stage
-	parameters *records.Type
-	types      []*records.Type   // of the arguments; an element is nil if the function takes any JSON
-	misfit     error             // the function cannot take these arguments at all
-	fit        *records.Products // adapts the JSON of a result to the type of its parameter
-	lists      *Input            // the converted Stage.Lists, with commas between them; nil before their first use
+	stage        *Stage
+	parameters   *records.Type
+	types        []*records.Type   // of the arguments; an element is nil if the function takes any JSON
+	signatureErr error             // the function cannot take these arguments at all
+	fitter       *records.Products // adapts the JSON of a result to the type of its parameter
+	lists        *Input            // the converted Stage.Lists, with commas between them; nil before their first use
 }
 
 // NewConverter returns the converter for a function. parameters is a result of records.Parameters,
 // or nil for a function that reads JSON itself. With strict, a key without a field is an error.
 func NewConverter(s *Stage, parameters *records.Type, strict bool) *Converter {
-	c := &Converter{stage: s, parameters: parameters, types: make([]*records.Type, len(s.Jobs)), fit: records.NewProducts(strict)}
+	c := &Converter{
+		stage:      s,
+		parameters: parameters,
+		types:      make([]*records.Type, len(s.Jobs)),
+		fitter:     records.NewProducts(strict),
+	}
 	if parameters != nil && !parameters.TakesNothing() {
-		c.types, c.misfit = parameters.Arguments(len(s.Jobs))
+		c.types, c.signatureErr = parameters.Arguments(len(s.Jobs))
 	}
 	return c
 }
@@ -47,15 +52,15 @@ func (c *Converter) Convert(packed []byte) (in Input, err error) {
 	r := wire.NewReader(packed)
 	switch {
 	case len(packed) > 0 && packed[0] == refusalForm:
-		r.Byte()
+		r.Byte() // skips the form
 		return in, errors.New(r.String())
 	case c.parameters != nil && c.parameters.TakesNothing():
 		return Input{JSON: []byte("null")}, nil
-	case c.lists == nil && c.misfit == nil:
-		c.lists, c.misfit = c.convertLists()
+	case c.lists == nil && c.signatureErr == nil:
+		c.lists, c.signatureErr = c.convertLists()
 	}
-	if c.misfit != nil {
-		return in, c.misfit
+	if c.signatureErr != nil {
+		return in, c.signatureErr
 	}
 	isArray := len(c.types) > 1
 	if isArray {
@@ -63,15 +68,16 @@ func (c *Converter) Convert(packed []byte) (in Input, err error) {
 	}
 	// The first arguments belong to this input. The lists, which all inputs share, follow them.
 	for i, t := range c.types[:len(c.types)-len(c.stage.Lists)] {
-		if err := c.add(&in, r, t, i, -1); err != nil {
+		if err := c.appendArgument(&in, r, t, i, wholeArgument); err != nil {
 			return Input{}, fmt.Errorf("the result of job %s %w", c.stage.Jobs[i], err)
 		}
 	}
 	if len(c.stage.Lists) > 0 {
-		if !isArray {
+		if !isArray { // the only argument is a list
 			return *c.lists, nil
 		}
-		in.JSON, in.Exact = append(withComma(in.JSON), c.lists.JSON...), append(in.Exact, c.lists.Exact...)
+		in.JSON = append(withComma(in.JSON), c.lists.JSON...)
+		in.Exact = append(in.Exact, c.lists.Exact...)
 	}
 	if isArray {
 		in.JSON = append(in.JSON, ']')
@@ -92,7 +98,7 @@ func (c *Converter) convertLists() (*Input, error) {
 		lists.JSON = append(withComma(lists.JSON), '[')
 		position := 0
 		for r := wire.NewReader(packed); len(r.Rest()) > 0; position++ {
-			if err := c.add(lists, r, element, argument, position); err != nil {
+			if err := c.appendArgument(lists, r, element, argument, position); err != nil {
 				return nil, fmt.Errorf("the result of input %d of job %s %w", position, job, err)
 			}
 		}
@@ -104,26 +110,31 @@ func (c *Converter) convertLists() (*Input, error) {
 	return lists, nil
 }
 
-// add converts the next result of r, and appends it. element is its index in the argument, or -1 if
-// it is the whole argument. The error continues a sentence about the result.
-func (c *Converter) add(in *Input, r *wire.Reader, t *records.Type, argument, element int) (err error) {
-	form, j, unit := r.Byte(), r.Bytes(), r.Bytes()
+// wholeArgument stands for the index of a result that is no element of a list.
+const wholeArgument = -1
+
+// appendArgument converts the next result of r to typ, which is nil for any JSON, and appends it to
+// in. element is the index of the result in the argument, or wholeArgument. The error continues a
+// sentence about the result.
+func (c *Converter) appendArgument(in *Input, r *wire.Reader, typ *records.Type, argument, element int) (err error) {
+	form, json, exact := r.Byte(), r.Bytes(), r.Bytes()
 	// The output of a command is text, which must first become JSON.
-	if t != nil && form == outputForm {
-		j, err = outputJSON(j, t)
+	if typ != nil && form == outputForm {
+		json, err = outputJSON(json, typ)
 	}
 	if err := cmp.Or(r.Err(), err); err != nil {
 		return fmt.Errorf("cannot be read: %w", err)
 	}
-	if t != nil {
-		if j, err = c.fit.Fit(j, t); err != nil {
+	if typ != nil {
+		if json, err = c.fitter.Fit(json, typ); err != nil {
 			return err
 		}
 	}
-	in.JSON = append(withComma(in.JSON), j...)
-	// A tuple spreads one result over several parameters.
-	if isOneValue := t == nil || !t.Tuple; isOneValue && len(unit) > 0 {
-		in.Exact = frame.AppendExact(in.Exact, c.pathOf(argument, element), unit)
+	in.JSON = append(withComma(in.JSON), json...)
+	// A tuple spreads one result over several parameters, so no parameter has the type of the exact
+	// encoding.
+	if isOneValue := typ == nil || !typ.Tuple; isOneValue && len(exact) > 0 {
+		in.Exact = frame.AppendExact(in.Exact, c.pathOf(argument, element), exact)
 	}
 	return nil
 }
@@ -135,7 +146,7 @@ func (c *Converter) pathOf(argument, element int) (path []int) {
 		path = append(path, 0)
 	}
 	path = append(path, argument)
-	if element >= 0 {
+	if element != wholeArgument {
 		path = append(path, element)
 	}
 	return path
@@ -150,19 +161,21 @@ func withComma(b []byte) []byte {
 }
 
 // outputJSON returns the JSON for what a parameter reads from the output of a command.
-func outputJSON(result []byte, t *records.Type) (j []byte, err error) {
+func outputJSON(result []byte, t *records.Type) (json []byte, err error) {
 	plain := t.NewPlain()
+	// ReadOutput parses the output into the variable plain, or passes it to the function if the
+	// parameter needs JSON.
 	err = argv.ReadOutput(result, plain, func(printed []byte) error {
-		j = printed
+		json = printed
 		return nil
 	})
 	switch {
-	case err != nil || j != nil:
-		return j, err
+	case err != nil || json != nil:
+		return json, err
 	case plain.Kind() == reflect.String && !utf8.ValidString(plain.String()):
 		return nil, errors.New("the command has printed bytes that are not UTF-8: a []byte takes any output")
 	case plain.CanFloat() && (math.IsNaN(plain.Float()) || math.IsInf(plain.Float(), 0)):
-		return strconv.AppendQuote(nil, fmt.Sprint(plain.Float())), nil
+		return strconv.AppendQuote(nil, fmt.Sprint(plain.Float())), nil // JSON has them only as text
 	}
 	return plainjson.Marshal(plain.Interface())
 }
