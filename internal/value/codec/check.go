@@ -11,9 +11,9 @@ import (
 
 // A node stores units that clients have made, so it must know that Decode will accept them. It has
 // neither their Go types nor the memory for their values. Check therefore follows the rules of the
-// decoder with the descriptions of the types alone, and sees the bytes through a window. It steps
-// over floats and bytes, of which any bits are valid, so it never fetches most pieces of an array
-// of numbers.
+// decoder with the descriptions of the types alone. The unit arrives in pieces, of which a sliding
+// window keeps only the current bytes. Arrays of floats and bytes are valid with any bits, so Check
+// skips them without looking.
 //
 // The rules are stricter than those of Decode, and accept only what a client can encode: one root,
 // no functions, and in interfaces only the types that every process can find.
@@ -22,7 +22,7 @@ import (
 // that Decode accepts for the types in its header. It also returns the errors of next, and a
 // *headroom.Error.
 func Check(size int, next func() ([]byte, error)) error {
-	c := checker{window: window{size: size, next: next, keptFrom: noKey}}
+	c := checker{window: window{size: size, next: next, keyStart: noKey}}
 	err := Caught(c.unit)
 	if c.err != nil {
 		return c.err
@@ -33,33 +33,35 @@ func Check(size int, next func() ([]byte, error)) error {
 	return err
 }
 
-// HasOnlyData reports whether the types of a unit exclude the kinds for which Check is stricter
-// than Decode.
-func HasOnlyData(unit []byte) (only bool) {
+// HasOnlyData reports whether the types of a unit have no interfaces, functions or channels. For
+// these kinds Check is stricter than Decode.
+func HasOnlyData(unit []byte) (onlyData bool) {
 	_ = Caught(func() { // whoever reads the value reports a damaged unit
 		descs, _ := (&Reader{Data: unit}).ReadHeader()
-		only = !slices.ContainsFunc(descs, func(d TypeDesc) bool { return d.Kind == Interface || d.Kind == Function || d.Kind == Chan })
+		onlyData = !slices.ContainsFunc(descs, func(d TypeDesc) bool { return d.Kind == Interface || d.Kind == Function || d.Kind == Chan })
 	})
-	return only
+	return onlyData
 }
 
-// window is a Reader for a part of a unit. After a skip, its offset can lie beyond its data.
+// window is a Reader whose Data slides over a unit. After a skip, Offset can lie beyond Data, until
+// the next read fetches further pieces.
 type window struct {
 	Reader
 	base     int // offset of Data in the unit
 	size     int // of the unit
 	next     func() ([]byte, error)
 	err      error // of next
-	keptFrom int   // offset in the unit of the map key that is being read, or noKey
+	keyStart int   // offset in the unit of the map key that is being read, or noKey
 }
 
+// noKey is the value of window.keyStart while no map key is being read.
 const noKey = -1
 
-// left returns the number of unread bytes in the unit.
-func (w *window) left() int { return w.size - w.base - w.Offset }
+// unread returns the number of unread bytes in the unit.
+func (w *window) unread() int { return w.size - w.base - w.Offset }
 
 func (w *window) skip(n int) {
-	if n > w.left() {
+	if n > w.unread() {
 		w.Fail("it ends too early")
 	}
 	w.Offset += n
@@ -68,32 +70,33 @@ func (w *window) skip(n int) {
 // need moves the window so that it has the next n bytes, or all that are left.
 func (w *window) need(n int) {
 	if w.Remaining() < n {
-		w.move(n)
+		w.fetch(n)
 	}
 }
 
-func (w *window) move(n int) {
-	isOwn := false // Data is a copy, which can grow in place
-	for w.Remaining() < min(n, w.left()) {
+// fetch reads pieces until the window has the next n bytes, or all that are left.
+func (w *window) fetch(n int) {
+	ownsData := false // Data is a copy, which can grow in place
+	for w.Remaining() < min(n, w.unread()) {
 		var piece []byte
 		piece, w.err = w.next()
 		if w.err != nil || len(piece) == 0 || len(piece) > w.size-w.base-len(w.Data) {
 			w.Fail("its pieces do not have its size")
 		}
 		// Drop the bytes that were read, except for those of the current map key.
-		done := min(w.Offset, len(w.Data))
-		if w.keptFrom != noKey {
-			done = min(done, w.keptFrom-w.base)
+		consumed := min(w.Offset, len(w.Data))
+		if w.keyStart != noKey {
+			consumed = min(consumed, w.keyStart-w.base)
 		}
-		kept := w.Data[done:]
-		if !isOwn {
+		kept := w.Data[consumed:]
+		if !ownsData {
 			kept = slices.Clip(kept)
 		}
-		isOwn = len(kept) > 0
-		if isOwn {
+		ownsData = len(kept) > 0
+		if ownsData {
 			piece = append(Grow(kept, len(piece)), piece...)
 		}
-		w.Data, w.base, w.Offset = piece, w.base+done, w.Offset-done
+		w.Data, w.base, w.Offset = piece, w.base+consumed, w.Offset-consumed
 	}
 }
 
@@ -110,9 +113,9 @@ func (w *window) bytes(n int) []byte {
 // uint reads a varint. In a map key it must have its shortest form, so that equal keys have equal
 // bytes.
 func (w *window) uint() uint64 {
-	if at := w.Offset; at < len(w.Data) && w.Data[at] < 0x80 { // a varint of one byte
+	if offset := w.Offset; offset < len(w.Data) && w.Data[offset] < 0x80 { // a varint of one byte
 		w.Offset++
-		return uint64(w.Data[at])
+		return uint64(w.Data[offset])
 	}
 	w.need(binary.MaxVarintLen64)
 	if w.Remaining() <= 0 {
@@ -120,14 +123,14 @@ func (w *window) uint() uint64 {
 	}
 	start := w.Offset
 	n := w.Uint()
-	if w.keptFrom != noKey && w.Offset > start+1 && w.Data[w.Offset-1] == 0 {
+	if w.keyStart != noKey && w.Offset > start+1 && w.Data[w.Offset-1] == 0 { // a needless last byte
 		w.Fail("a map key with a padded integer")
 	}
 	return n
 }
 
-// below reads a number that is less than a limit.
-func (w *window) below(limit int, what string) int {
+// intBelow reads a number that must be less than a limit. what describes the number in the error.
+func (w *window) intBelow(limit int, what string) int {
 	n := w.uint()
 	if n >= uint64(limit) {
 		w.Fail("%s is out of range", what)
@@ -137,8 +140,8 @@ func (w *window) below(limit int, what string) int {
 
 // length reads the length of a string.
 func (w *window) length() int {
-	n := w.below(w.size, "a length")
-	if n > w.left() {
+	n := w.intBelow(w.size, "a length")
+	if n > w.unread() {
 		w.Fail("it ends too early")
 	}
 	return n
@@ -151,8 +154,8 @@ type checker struct {
 	maker   typeMaker
 	objects []checkedObject
 
-	lastKey   []byte
-	zeroSigns []int // offsets of the sign bytes of the zeros in the current key
+	lastKey   []byte // the encoding of the latest map key
+	zeroSigns []int  // offsets of the sign bytes of the zeros in the current key
 }
 
 // checkedType is the description of a type with the properties that the checks need.
@@ -166,34 +169,36 @@ type checkedType struct {
 	comparable bool
 	// isUnordered means that the order of the keys of the type does not follow from their bytes.
 	isUnordered bool
-	// hasTwins means that two equal keys of the type need not be neighbours with equal bytes, as
-	// with 0 and -0. Only a hash of all keys finds such duplicates.
-	hasTwins bool
+	// needsKeyHash means that two equal keys of the type need not be neighbours with equal bytes,
+	// as with 0 and -0. Only a hash of all keys finds such duplicates.
+	needsKeyHash bool
 
-	visited bool
-	real    *Plan // result of realPlan, or nil before its first call
-	std     *Plan // nil unless CompiledStdType knows the name of the type
+	visited    bool  // deriveProperties has set the fields above
+	decodePlan *Plan // result of decodePlanOf, or nil before its first call
+	stdPlan    *Plan // nil unless CompiledStdType knows the name of the type
 }
 
+// checkedObject is an entry of the table of objects. It is small, because a unit can have millions.
 type checkedObject struct {
 	count int32
 	typ   uint16
 	form  Form
 }
 
+// unit checks the parts of a unit in their order: the header, the table of objects and the bodies.
 func (c *checker) unit() {
 	root := c.header()
 	c.objects = append(c.objects, checkedObject{count: 1, typ: uint16(root)})
 	c.objectTable()
 	for _, o := range c.objects {
 		if o.form == FormMap {
-			c.entries(&c.types[o.typ], int(o.count))
+			c.mapEntries(&c.types[o.typ], int(o.count))
 		} else {
 			c.elements(int(o.typ), int(o.count), 0)
 		}
 	}
-	if c.left() != 0 {
-		c.Fail("%d bytes after the end", c.left())
+	if c.unread() != 0 {
+		c.Fail("%d bytes after the end", c.unread())
 	}
 }
 
@@ -202,47 +207,17 @@ const maxCheckedHeader = 4 << 20
 
 // header reads the types, and returns the number of the root's type.
 func (c *checker) header() (root int) {
-	var descs []TypeDesc
-	var roots []int
-	// The size of the header is unknown, so try again with twice the bytes until it can be read.
-	for c.need(1); ; c.need(2 * len(c.Data)) {
-		err := Caught(func() { descs, roots = c.readHeader(maxArrayBytes) })
-		if err == nil {
-			break
-		}
-		if len(c.Data) >= min(c.size, maxCheckedHeader) {
-			panic(err)
-		}
-		c.Offset = 0
-	}
+	descs, roots := c.fetchHeader()
 	if len(roots) != 1 {
 		c.Fail("it has %d variables", len(roots))
 	}
-	c.maker = typeMaker{d: &decoder{}, descs: slices.Clone(descs), made: make([]*Plan, len(descs))}
-	c.types = make([]checkedType, len(descs))
-	for i, d := range descs {
-		c.types[i].TypeDesc = d
-		if !IsStdPackage(d.Pkg) {
-			continue
-		}
-		if rt := CompiledStdType(d.Pkg + "." + d.Name); rt != nil {
-			c.types[i].std = PlanOfReflect(rt)
-		}
-	}
-	for i := range c.types {
-		c.visit(i)
-	}
-	for _, t := range c.types {
-		if t.MinSize > maxArrayBytes || (t.Kind == Map && !c.types[t.Key].comparable) {
-			c.Fail("a type that cannot exist")
-		}
-	}
+	c.setTypes(descs)
 	// Decode compares the header byte by byte, so it must be the one that an encoder would write.
 	planner := NewDescPlanner(&c.Reader, descs)
 	static := planner.PlanOf(roots[0]).SingleTable()
 	dynamic := NewTable(static)
 	for i := len(static.Plans); i < len(descs); i++ {
-		dynamic.Add(c.realPlan(i))
+		dynamic.Add(c.decodePlanOf(i))
 	}
 	count := binary.AppendUvarint(nil, uint64(len(dynamic.Plans)))
 	if !bytes.Equal(c.Data[:c.Offset], slices.Concat(static.Header, count, dynamic.Data)) {
@@ -251,68 +226,115 @@ func (c *checker) header() (root int) {
 	return roots[0]
 }
 
-// visit derives the properties of a type from its parts.
-func (c *checker) visit(i int) *checkedType {
+// fetchHeader is ReadHeader for a window. The size of the header is unknown, so it tries again with
+// twice the bytes until the header can be read.
+func (c *checker) fetchHeader() (descs []TypeDesc, roots []int) {
+	c.need(1)
+	for {
+		err := Caught(func() { descs, roots = c.readHeader(maxArrayBytes) })
+		if err == nil {
+			return descs, roots
+		}
+		if len(c.Data) >= min(c.size, maxCheckedHeader) {
+			panic(err)
+		}
+		c.Offset = 0
+		c.need(2 * len(c.Data))
+	}
+}
+
+// setTypes fills c.types, and fails for a type that Go does not allow.
+func (c *checker) setTypes(descs []TypeDesc) {
+	c.maker = typeMaker{dec: &decoder{}, descs: slices.Clone(descs), made: make([]*Plan, len(descs))}
+	c.types = make([]checkedType, len(descs))
+	for i, d := range descs {
+		c.types[i].TypeDesc = d
+		if !IsStdPackage(d.Pkg) {
+			continue
+		}
+		if rt := CompiledStdType(d.Pkg + "." + d.Name); rt != nil {
+			c.types[i].stdPlan = PlanOfReflect(rt)
+		}
+	}
+	for i := range c.types {
+		c.deriveProperties(i)
+	}
+	for _, t := range c.types {
+		if t.MinSize > maxArrayBytes || (t.Kind == Map && !c.types[t.Key].comparable) {
+			c.Fail("a type that cannot exist")
+		}
+	}
+}
+
+// deriveProperties completes the checkedType of type i from its elements and fields, and returns
+// it.
+func (c *checker) deriveProperties(i int) *checkedType {
 	t := &c.types[i]
 	if t.visited {
 		return t
 	}
-	t.visited, t.anyBits, t.comparable = true, t.Fixed && t.Kind != Bool, t.Kind != Slice && t.Kind != Map && t.Kind != Function
+	t.visited = true
+	t.anyBits = t.Fixed && t.Kind != Bool
+	t.comparable = t.Kind != Slice && t.Kind != Map && t.Kind != Function
 	t.isUnordered = t.Kind == Pointer || t.Kind == Interface
-	t.hasTwins = t.isUnordered || (t.Kind >= Float32 && t.Kind <= Complex128)
+	t.needsKeyHash = t.isUnordered || (t.Kind >= Float32 && t.Kind <= Complex128)
 	include := func(part *checkedType) {
 		t.nesting = max(t.nesting, part.nesting+1)
-		t.anyBits, t.comparable = t.anyBits && part.anyBits, t.comparable && part.comparable
-		t.hasTwins, t.isUnordered = t.hasTwins || part.hasTwins, t.isUnordered || part.isUnordered
+		t.anyBits = t.anyBits && part.anyBits
+		t.comparable = t.comparable && part.comparable
+		t.needsKeyHash = t.needsKeyHash || part.needsKeyHash
+		t.isUnordered = t.isUnordered || part.isUnordered
 	}
 	if t.Kind == Array {
-		include(c.visit(t.Elem))
+		include(c.deriveProperties(t.Elem))
 	}
 	for _, f := range t.Fields {
-		include(c.visit(f.Type))
+		include(c.deriveProperties(f.Type))
 	}
 	return t
 }
 
-// realPlan returns the plan that a decoder without an engine finds or makes for a type.
-func (c *checker) realPlan(i int) *Plan {
+// decodePlanOf returns the plan that a decoder without an engine finds or makes for a type.
+func (c *checker) decodePlanOf(i int) *Plan {
 	t := &c.types[i]
-	if t.real == nil {
-		t.real = c.maker.plan(i, 0)
+	if t.decodePlan == nil {
+		t.decodePlan = c.maker.plan(i, 0)
 	}
-	return t.real
+	return t.decodePlan
 }
 
 func (c *checker) objectTable() {
-	const leastBytes = 2 // of an entry
-	n := c.below(c.left()/leastBytes+1, "the number of objects")
+	n := c.intBelow(c.unread()/minObjectEntryBytes+1, "the number of objects")
 	c.objects = Grow(c.objects, n)
 	for range n {
-		o := checkedObject{form: Form(c.byte()), typ: uint16(c.below(len(c.types), "the type of an object")), count: 1}
-		if o.form != FormSingle {
-			o.count = int32(c.below(min(c.size, math.MaxInt32), "the length of an object"))
+		object := checkedObject{form: Form(c.byte()), count: 1}
+		object.typ = uint16(c.intBelow(len(c.types), "the type of an object"))
+		if object.form != FormSingle {
+			object.count = int32(c.intBelow(min(c.size, math.MaxInt32), "the length of an object"))
 		}
-		t := &c.types[o.typ]
-		isValid := t.MinSize > 0 && t.Kind != Refused && o.count > 0
-		if o.form == FormMap {
+		t := &c.types[object.typ]
+		isValid := t.MinSize > 0 && t.Kind != Refused && object.count > 0
+		if object.form == FormMap {
 			isValid = t.Kind == Map
 		}
-		if !isValid || o.form > FormMap {
+		if !isValid || object.form > FormMap {
 			c.Fail("an invalid object")
 		}
-		c.objects = append(c.objects, o)
+		c.objects = append(c.objects, object)
 	}
 }
 
 // elements checks n consecutive values.
 func (c *checker) elements(typ, n, depth int) {
 	t := &c.types[typ]
+	if t.MinSize == 0 { // the values have no bytes
+		return
+	}
 	switch {
-	case t.MinSize == 0: // the values have no bytes
-	case n > c.left()/t.MinSize:
-		c.Fail("%d values do not fit in %d bytes", n, c.left())
-	case t.anyBits && c.keptFrom == noKey && depth+t.nesting <= DefaultMaxDepth:
-		c.skip(n * t.MinSize)
+	case n > c.unread()/t.MinSize:
+		c.Fail("%d values do not fit in %d bytes", n, c.unread())
+	case t.anyBits && c.keyStart == noKey && depth+t.nesting <= DefaultMaxDepth:
+		c.skip(n * t.MinSize) // no check of a single value could fail
 	default:
 		for range n {
 			c.value(t, depth)
@@ -350,8 +372,10 @@ func (c *checker) value(t *checkedType, depth int) {
 	}
 }
 
+// float checks a float of 4 or 8 bytes. Its value matters only in a map key, where NaN is invalid
+// and -0 equals 0.
 func (c *checker) float(size int) {
-	if c.keptFrom == noKey {
+	if c.keyStart == noKey {
 		c.skip(size)
 		return
 	}
@@ -364,7 +388,8 @@ func (c *checker) float(size int) {
 	case math.IsNaN(f):
 		c.Fail("a map key that differs from itself")
 	case f == 0:
-		c.zeroSigns = append(c.zeroSigns, c.base+c.Offset-1-c.keptFrom)
+		signByte := c.base + c.Offset - 1 // floats are little endian
+		c.zeroSigns = append(c.zeroSigns, signByte-c.keyStart)
 	}
 }
 
@@ -392,17 +417,17 @@ func (c *checker) composite(t *checkedType, depth int) {
 
 // opaque checks a value with an encoding of its own, if this process has its type.
 func (c *checker) opaque(t *checkedType) {
-	if t.std == nil || t.std.Encoding == nil {
+	if t.stdPlan == nil || t.stdPlan.Encoding == nil {
 		c.skip(c.length())
 		return
 	}
 	encoded := c.bytes(c.length())
 	defer func() { // the decoders of the standard library trust their input more than this package does
 		if cause := recover(); cause != nil {
-			c.Fail("%s: %v", ShortID(t.std), cause)
+			c.Fail("%s: %v", ShortID(t.stdPlan), cause)
 		}
 	}()
-	if err := t.std.Encoding.Decode(reflect.New(t.std.Type).UnsafePointer(), encoded); err != nil {
+	if err := t.stdPlan.Encoding.Decode(reflect.New(t.stdPlan.Type).UnsafePointer(), encoded); err != nil {
 		panic(err)
 	}
 }
@@ -421,22 +446,24 @@ func (c *checker) reference(t *checkedType, tag byte, depth int) {
 			isValid = o.form == FormMap && &c.types[o.typ] == t
 		}
 	case Interface:
-		isValid = tag == TagWhole && c.held(t, depth)
+		isValid = tag == TagWhole && c.interfaceContent(t, depth)
 	}
 	if !isValid {
 		c.Fail("an invalid pointer, slice, map, interface or function")
 	}
 }
 
-func (c *checker) object() checkedObject { return c.objects[c.below(len(c.objects), "an object")] }
+// object reads the number of an object and returns the object.
+func (c *checker) object() checkedObject { return c.objects[c.intBelow(len(c.objects), "an object")] }
 
+// pointer reads a pointer after its tag, and reports whether it is valid.
 func (c *checker) pointer(t *checkedType, tag byte) bool {
 	switch tag {
 	case TagWhole:
 		o := c.object()
 		return o.form == FormSingle && int(o.typ) == t.Elem
 	case TagInterior:
-		return c.interior(t.Elem, 0)
+		return c.interior(t.Elem, noSlice)
 	case TagEmpty:
 		return c.types[t.Elem].MinSize == 0
 	case TagStd:
@@ -450,8 +477,9 @@ func (c *checker) pointer(t *checkedType, tag byte) bool {
 	return false
 }
 
+// slice reads a slice after its tag, and reports whether it is valid.
 func (c *checker) slice(t *checkedType, tag byte) bool {
-	length, capacity := c.below(math.MaxInt, "a length"), c.below(math.MaxInt, "a capacity")
+	length, capacity := c.intBelow(math.MaxInt, "a length"), c.intBelow(math.MaxInt, "a capacity")
 	switch {
 	case length > capacity:
 		return false
@@ -464,74 +492,80 @@ func (c *checker) slice(t *checkedType, tag byte) bool {
 	return tag == TagInterior && capacity > 0 && c.interior(t.Elem, capacity)
 }
 
-// interior checks a reference into an object. It reports whether the steps lead to a value of the
-// target type. If n > 0, that value must be the first of n elements of one array.
-func (c *checker) interior(target, n int) bool {
-	o, steps := c.object(), c.below(maxSteps+1, "the number of steps")
-	if o.form == FormMap || (o.form == FormArray && steps == 0) {
+// interior reads a reference into an object, which is a list of steps: indexes of elements and
+// fields. It reports whether the steps lead to a value of the target type. For a slice, that value
+// must be the first of sliceCap elements of one array.
+func (c *checker) interior(target, sliceCap int) bool {
+	object, steps := c.object(), c.intBelow(maxSteps+1, "the number of steps")
+	if object.form == FormMap || (object.form == FormArray && steps == 0) {
 		return false
 	}
-	typ, following := int(o.typ), 0 // the elements from this one to the end of its array
+	typ := int(object.typ) // of the value that the steps have reached
+	following := 0         // the elements from that value to the end of its array; 0 if it is no element
 	for step := range steps {
 		switch t := &c.types[typ]; {
-		case step == 0 && o.form == FormArray:
-			following = int(o.count) - c.below(int(o.count), "an element")
+		case step == 0 && object.form == FormArray:
+			following = int(object.count) - c.intBelow(int(object.count), "an element")
 		case t.Kind == Array:
-			typ, following = t.Elem, t.Len-c.below(t.Len, "an element")
+			typ = t.Elem
+			following = t.Len - c.intBelow(t.Len, "an element")
 		case t.Kind == Struct:
-			typ, following = t.Fields[c.below(len(t.Fields), "a field")].Type, 0
+			typ = t.Fields[c.intBelow(len(t.Fields), "a field")].Type
+			following = 0
 		default:
 			return false
 		}
 	}
-	if n > 0 {
-		return typ == target && n <= following
+	if sliceCap != noSlice {
+		return typ == target && sliceCap <= following
 	}
 	// A pointer to an array can also lead to consecutive elements of a longer array.
 	array := &c.types[target]
 	return typ == target || (array.Kind == Array && array.Elem == typ && following > 0 && array.Len <= following)
 }
 
-// held checks the content of an interface.
-func (c *checker) held(t *checkedType, depth int) bool {
-	number := c.below(len(c.types), "the type in an interface")
-	content, pl := &c.types[number], c.realPlan(number)
-	if content.Kind == Interface || (c.keptFrom != noKey && !content.comparable) {
+// interfaceContent reads the content of an interface of type t, and reports whether the interface
+// can hold it.
+func (c *checker) interfaceContent(t *checkedType, depth int) bool {
+	number := c.intBelow(len(c.types), "the type in an interface")
+	content, pl := &c.types[number], c.decodePlanOf(number)
+	if content.Kind == Interface || (c.keyStart != noKey && !content.comparable) {
 		return false
 	}
 	c.value(content, depth+1)
 	switch {
 	case t.Text == "error":
 		return pl.Type.Implements(ErrorType)
-	case t.std != nil:
-		return pl.Type.AssignableTo(t.std.Type)
+	case t.stdPlan != nil:
+		return pl.Type.AssignableTo(t.stdPlan.Type)
 	}
 	return true // any, or an interface whose methods only its declaration shows
 }
 
 var keySeed = maphash.MakeSeed()
 
-// entries checks the body of a map.
-func (c *checker) entries(t *checkedType, n int) {
+// mapEntries checks the body of a map.
+func (c *checker) mapEntries(t *checkedType, n int) {
 	key, elem := &c.types[t.Key], &c.types[t.Elem]
 	if key.MinSize == 0 && n > 1 {
 		c.Fail("a map with equal keys")
 	}
 	var hashes []uint64
 	for i := range n {
-		c.keptFrom, c.zeroSigns = c.base+c.Offset, c.zeroSigns[:0]
-		c.value(key, 1)
+		c.keyStart = c.base + c.Offset
+		c.zeroSigns = c.zeroSigns[:0]
+		c.value(key, entryDepth)
 		c.need(0) // fetches the bytes of the key that a skip has stepped over
-		encoded := c.Data[c.keptFrom-c.base : c.Offset]
-		c.keptFrom = noKey
+		encoded := c.Data[c.keyStart-c.base : c.Offset]
+		c.keyStart = noKey
 		if i > 0 && !key.isUnordered && bytes.Compare(c.lastKey, encoded) >= 0 {
 			c.Fail("map keys out of order")
 		}
 		c.lastKey = AppendBytes(c.lastKey[:0], encoded)
-		if key.hasTwins {
+		if key.needsKeyHash {
 			hashes = append(GrowTwice(hashes), c.keyHash())
 		}
-		c.value(elem, 1)
+		c.value(elem, entryDepth)
 	}
 	slices.Sort(hashes)
 	if len(slices.Compact(hashes)) < len(hashes) {

@@ -12,6 +12,14 @@ import (
 	"farm/internal/base/wire/changes"
 )
 
+// This file decodes a unit, whose format doc.go describes. decoder.unit reads the types, allocates
+// every object, and only then reads the bodies, so a reference can point to an object that is still
+// empty. The methods follow in that order, and end with one for each kind of value. They panic with
+// the errors that Codec.decode recovers.
+//
+// A value is written straight to memory: p is its address, the plan pl describes its type, and
+// depth counts the values around it, for Limits.MaxDepth.
+
 // Decode decodes a unit with a Codec that has no engine.
 func Decode(data []byte, roots []Root, lim Limits) error {
 	return Codec{Limits: lim}.Decode(data, roots)
@@ -22,7 +30,7 @@ func Decode(data []byte, roots []Root, lim Limits) error {
 //
 // After an error the roots are unchanged.
 // The error is a *CorruptError, a *ChangedError or a *LimitError. The memory used is bounded by a
-// multiple of len(data), and by MaxBytes for structs that were empty.
+// multiple of len(data), and by MaxBytes for structs that were stored without fields.
 func (c Codec) Decode(data []byte, roots []Root) error {
 	_, err := c.decode(data, roots)
 	return err
@@ -33,7 +41,7 @@ func (c Codec) Decode(data []byte, roots []Root) error {
 func (c Codec) decode(data []byte, roots []Root) (d *decoder, err error) {
 	lim := WithDefaults(c.Limits)
 	if len(data) > lim.MaxBytes {
-		return nil, &LimitError{"MaxBytes", lim.MaxBytes, len(data)}
+		return nil, &LimitError{What: "MaxBytes", Limit: lim.MaxBytes, Got: len(data)}
 	}
 	for i := range roots {
 		if !roots[i].Value.CanAddr() {
@@ -41,9 +49,11 @@ func (c Codec) decode(data []byte, roots []Root) (d *decoder, err error) {
 		}
 	}
 	defer RecoverError(&err)
+	// The fast path is only for small units, because DecodeAndPlace needs the decoder of the
+	// others.
 	if len(roots) == 1 && len(data) < changes.BlockBytes {
 		pl := PlanOf(roots[0].Type, roots[0].Value.Type())
-		if pl.Kind <= String && pl.Encoding == nil && bytes.HasPrefix(data, pl.SingleTable().Header) {
+		if pl.Kind.isBasic() && pl.Encoding == nil && bytes.HasPrefix(data, pl.SingleTable().Header) {
 			decodeBasic(data, pl, roots[0].Value.Addr().UnsafePointer())
 			return nil, nil
 		}
@@ -60,10 +70,11 @@ func decodeBasic(data []byte, pl *Plan, p unsafe.Pointer) {
 	d := decoder{Reader: Reader{Data: data}}
 	// Two zeros must follow the header: no types in interfaces, and no further objects.
 	if len(data) < len(header)+2 || data[len(header)] != 0 || data[len(header)+1] != 0 {
-		d.wrongType(pl.ID)
+		d.failWrongType(pl.ID)
 	}
 	d.Offset = len(header) + 2
-	var buf [2]uint64 // the variable must not change before all data is valid
+	// Decode into a temporary, because the variable must not change before all data is valid.
+	var buf [2]uint64 // fits any number
 	var str string
 	tmp := unsafe.Pointer(&buf)
 	if pl.Kind == String {
@@ -90,58 +101,41 @@ func (r *Reader) DecodeFlat(pl *Plan, p unsafe.Pointer, n int, lim Limits) {
 // decoder decodes one unit.
 type decoder struct {
 	Reader
-	codec Codec
-	lim   Limits
-	plans []*Plan
-	objs  []Object
+	codec   Codec
+	lim     Limits
+	plans   []*Plan  // by type number
+	objects []Object // by object number, beginning with the roots
 
-	static   *TypeTable // of the roots
-	extended bool       // their types include extendedTypes, the standard types that release 0.1 refuses
-	retyped  bool       // the data describes some type or message in an earlier form
-	layouts  layouts    // pairs of old and new types that mayRefer has compared
+	static       *TypeTable // of the roots
+	extended     bool       // the roots' types include extendedTypes, the standard types that release 0.1 refuses
+	typesChanged bool       // the data describes some type or message in an earlier form
+	layouts      layouts    // pairs of old and new types that mayRefer has compared
 
 	recordKeys []string // of the last map[string]any
 
-	blankBytes int // bytes that the method blank has allocated
+	zeroValueBytes int // bytes that newZeroValues has allocated
 
-	// atEnd has the changes that need the content of all objects. They get the decoder as an
-	// argument, because a closure over it would move each short-lived decoder to the heap.
-	atEnd []func(*decoder)
+	// fixups run after all bodies are decoded, because they need the content of other objects. They
+	// get the decoder as an argument, because a closure over it would move each short-lived decoder
+	// to the heap.
+	fixups []func(*decoder)
 }
 
 // unit decodes the whole unit and then sets the roots.
 func (d *decoder) unit(roots []Root) {
-	pls := make([]*Plan, len(roots))
+	plans := make([]*Plan, len(roots))
 	for i := range roots {
-		pls[i] = PlanOf(roots[i].Type, roots[i].Value.Type())
+		plans[i] = PlanOf(roots[i].Type, roots[i].Value.Type())
 	}
-	static, header := TableOf(pls)
-	if !bytes.HasPrefix(d.Data, header) {
-		for i := range roots {
-			pls[i] = ExtendedPlanOf(roots[i].Type, roots[i].Value.Type())
-		}
-		static, header = TableOf(pls)
-		// The encoder needed the types that release 0.1 refuses.
-		d.extended = true
+	plans = d.staticHeader(roots, plans)
+	d.dynamicTypes(d.static)
+	for i, pl := range plans {
+		d.objects = append(d.objects, Object{Plan: pl, Count: 1, Addr: roots[i].Value.Addr().UnsafePointer()})
 	}
-	if !bytes.HasPrefix(d.Data, header) {
-		// The variable's type may have changed since it was encoded.
-		pls, d.retyped = d.oldRootPlans(pls), true
-		static, header = TableOf(pls)
-		if !bytes.HasPrefix(d.Data, header) {
-			d.wrongType(pls[0].ID)
-		}
-	}
-	d.Offset, d.static = len(header), static
-	d.plans = slices.Clip(static.Plans)
-	d.dynamicTypes(static)
-	for i, pl := range pls {
-		d.objs = append(d.objs, Object{Plan: pl, Count: 1, Addr: roots[i].Value.Addr().UnsafePointer()})
-	}
-	d.objects()
+	d.objectTable()
 	// Decode into spare values, so that an error leaves the roots unchanged.
 	spare := make([]reflect.Value, len(roots))
-	for i, pl := range pls {
+	for i, pl := range plans {
 		spare[i] = reflect.New(pl.Type).Elem()
 	}
 	if slices.ContainsFunc(d.plans, StoresItself) {
@@ -154,19 +148,48 @@ func (d *decoder) unit(roots []Root) {
 	}
 }
 
-// bodies decodes all objects. The first ones go to the given values instead of their own addresses.
-func (d *decoder) bodies(instead []reflect.Value) {
-	for i, o := range d.objs {
-		if i < len(instead) {
-			o.Addr = instead[i].Addr().UnsafePointer()
+// staticHeader reads the types of the roots, and returns the plans that decode the roots. These are
+// the first plans whose header equals the stored one, byte by byte. It tries the given plans first,
+// and may overwrite them. The caller makes that slice, so that it can stay on the stack.
+func (d *decoder) staticHeader(roots []Root, plans []*Plan) []*Plan {
+	static, header := TableOf(plans)
+	if !bytes.HasPrefix(d.Data, header) {
+		// The encoder may have needed extendedTypes.
+		for i := range roots {
+			plans[i] = ExtendedPlanOf(roots[i].Type, roots[i].Value.Type())
+		}
+		static, header = TableOf(plans)
+		d.extended = true
+	}
+	if !bytes.HasPrefix(d.Data, header) {
+		// A variable's type may have changed since it was encoded.
+		plans = d.oldRootPlans(plans)
+		d.typesChanged = true
+		static, header = TableOf(plans)
+		if !bytes.HasPrefix(d.Data, header) {
+			d.failWrongType(plans[0].ID)
+		}
+	}
+	d.Offset = len(header)
+	d.static = static
+	d.plans = slices.Clip(static.Plans) // the table is shared, so an append must copy
+	return plans
+}
+
+// bodies decodes all objects. If rootTargets is not nil, the roots go to these values instead of
+// their own addresses.
+func (d *decoder) bodies(rootTargets []reflect.Value) {
+	for i, o := range d.objects {
+		if i < len(rootTargets) {
+			o.Addr = rootTargets[i].Addr().UnsafePointer()
 		}
 		d.body(&o)
 	}
 	if d.Remaining() != 0 {
 		d.Fail("%d bytes after the end", d.Remaining())
 	}
-	for _, finish := range d.atEnd {
-		finish(d)
+	for _, fixup := range d.fixups {
+		fixup(d)
 	}
 }
 
@@ -187,8 +210,8 @@ func (d *decoder) bodiesInPlace(roots []Root, spare []reflect.Value) {
 	spare = nil // success: the deferred function restores nothing
 }
 
-// wrongType fails with the reason why the data does not begin with the expected header.
-func (d *decoder) wrongType(want string) {
+// failWrongType fails with the reason why the data does not begin with the expected header.
+func (d *decoder) failWrongType(want string) {
 	if len(d.Data) > 0 && d.Data[0] != formatVersion {
 		d.Fail("it has format version %d, and this farm reads version %d", d.Data[0], formatVersion)
 	}
@@ -198,11 +221,11 @@ func (d *decoder) wrongType(want string) {
 	d.Fail("it does not hold a %s", want)
 }
 
-// objects reads the table of objects and allocates their memory.
-func (d *decoder) objects() {
-	n := d.Count(2) // an entry has at least two bytes
-	d.objs = slices.Grow(d.objs, n)
-	total := 0 // least size of the bodies so far, in bytes
+// objectTable reads the table of objects and allocates their memory.
+func (d *decoder) objectTable() {
+	n := d.Count(minObjectEntryBytes)
+	d.objects = slices.Grow(d.objects, n)
+	reserved := 0 // bytes of the remaining data that the bodies of the earlier objects need at least
 	for range n {
 		o := Object{Form: Form(d.Byte()), Count: 1}
 		i := d.Int()
@@ -210,7 +233,7 @@ func (d *decoder) objects() {
 			d.Fail("an object of unknown type")
 		}
 		o.Plan = d.plans[i]
-		least := o.Plan.MinSize
+		minSize := o.Plan.MinSize
 		if o.Form != FormSingle {
 			o.Count = d.Int()
 		}
@@ -218,18 +241,19 @@ func (d *decoder) objects() {
 			if o.Plan.Kind != Map {
 				d.Fail("a map object of type %s", ShortID(o.Plan))
 			}
-			least = o.Plan.Key.MinSize + o.Plan.Elem.MinSize
+			minSize = o.Plan.Key.MinSize + o.Plan.Elem.MinSize
 		} else if o.Plan.Size == 0 || o.Plan.Kind == Refused || o.Count == 0 {
 			d.Fail("an object of type %s", ShortID(o.Plan))
 		}
-		repeatsKey := o.Form == FormMap && least == 0 && o.Count > 1
-		exceedsData := least > 0 && o.Count > (d.Remaining()-total)/least
+		// Check the count before the allocation. Entries without bytes all have the same key.
+		repeatsKey := o.Form == FormMap && minSize == 0 && o.Count > 1
+		exceedsData := minSize > 0 && o.Count > (d.Remaining()-reserved)/minSize
 		if repeatsKey || exceedsData {
 			d.Fail("%d values of type %s do not fit", o.Count, ShortID(o.Plan))
 		}
-		total += o.Count * least
+		reserved += o.Count * minSize
 		d.allocate(&o)
-		d.objs = append(d.objs, o)
+		d.objects = append(d.objects, o)
 	}
 }
 
@@ -254,37 +278,38 @@ func (d *decoder) body(o *Object) {
 	d.elements(o.Plan, o.Addr, o.Count, 0)
 }
 
+// mapEntries fills a map, and checks that its keys are distinct and in order.
 func (d *decoder) mapEntries(o *Object) {
 	m := MapValue(o.Plan, o.Addr)
-	kp, ep := o.Plan.Key, o.Plan.Elem
+	keyPlan, elemPlan := o.Plan.Key, o.Plan.Elem
 	if d.commonMap(o, m) {
 		return
 	}
-	var last []byte
-	twin := 0 // the number of the copied zone that separateKey has given the last key, or 0
+	var lastKey []byte
+	twin := 0 // the last result of separateKey
 	for i := range o.Count {
-		key, elem := reflect.New(kp.Type).Elem(), reflect.New(ep.Type).Elem()
-		from := d.Offset
-		d.value(kp, key.Addr().UnsafePointer(), 1)
-		order := bytes.Compare(last, d.Data[from:d.Offset])
-		if i > 0 && order > 0 && !kp.HasRefs {
+		key, elem := reflect.New(keyPlan.Type).Elem(), reflect.New(elemPlan.Type).Elem()
+		keyStart := d.Offset
+		d.value(keyPlan, key.Addr().UnsafePointer(), entryDepth)
+		order := bytes.Compare(lastKey, d.Data[keyStart:d.Offset])
+		if i > 0 && order > 0 && !keyPlan.HasRefs {
 			d.Fail("map keys out of order")
 		}
-		last = d.Data[from:d.Offset]
+		lastKey = d.Data[keyStart:d.Offset]
 		if !key.Comparable() || !key.Equal(key) {
 			d.Fail("a map key that differs from itself")
 		}
-		// Keys that differ only in the address of a time's zone have equal bytes, and must stay
-		// apart.
-		if t := timeIn(kp, key.Addr().UnsafePointer()); t != nil && !kp.HasRefs {
+		// Old releases have stored keys that differ only in the address of a time's zone. Their
+		// bytes are equal, but the entries must stay apart.
+		if t := timeIn(keyPlan, key.Addr().UnsafePointer()); t != nil && !keyPlan.HasRefs {
 			twin = d.separateKey(m, key, t, twin)
 		}
-		waiting := len(d.atEnd)
-		d.value(ep, elem.Addr().UnsafePointer(), 1)
+		fixupsBefore := len(d.fixups)
+		d.value(elemPlan, elem.Addr().UnsafePointer(), entryDepth)
 		m.SetMapIndex(key, elem)
-		// The map has a copy of the element, so set it again after those changes.
-		if len(d.atEnd) > waiting {
-			d.atEnd = append(d.atEnd, func(*decoder) { m.SetMapIndex(key, elem) })
+		// The map has a copy of the element, so set it again after the fixups of the element.
+		if len(d.fixups) > fixupsBefore {
+			d.fixups = append(d.fixups, func(*decoder) { m.SetMapIndex(key, elem) })
 		}
 	}
 	if m.Len() != o.Count {
@@ -328,14 +353,15 @@ func fillMap[V any](d *decoder, n int, m map[string]V, read func() V) {
 	}
 }
 
-// elements decodes n consecutive values to p.
+// elements decodes n consecutive values to p. It has fast paths for common basic types, and
+// otherwise decodes value by value.
 func (d *decoder) elements(pl *Plan, p unsafe.Pointer, n int, depth int) {
 	if pl.MinSize == 0 {
 		return
 	}
 	switch pl.Kind {
 	case Array:
-		if pl.Elem.Kind < String { // arrays of numbers are one list, in memory and in the bytes
+		if pl.Elem.Kind.isNumberOrBool() { // arrays of numbers are one list, in memory and in the bytes
 			d.elements(pl.Elem, p, n*pl.Len, depth+1)
 			return
 		}
@@ -348,7 +374,8 @@ func (d *decoder) elements(pl *Plan, p unsafe.Pointer, n int, depth int) {
 			copy(unsafe.Slice((*byte)(p), 8*n), b)
 			return
 		}
-		for i, s := 0, unsafe.Slice((*uint64)(p), n); i < n; i++ {
+		s := unsafe.Slice((*uint64)(p), n)
+		for i := range s {
 			s[i] = binary.LittleEndian.Uint64(b[8*i:])
 		}
 		return
@@ -378,6 +405,7 @@ func (d *decoder) elements(pl *Plan, p unsafe.Pointer, n int, depth int) {
 	}
 }
 
+// signed reads a varint that must fit in the given number of bits.
 func (d *decoder) signed(bits int) int64 {
 	n := d.Varint()
 	if n<<(64-bits)>>(64-bits) != n {
@@ -386,6 +414,7 @@ func (d *decoder) signed(bits int) int64 {
 	return n
 }
 
+// unsigned is like signed for an unsigned varint.
 func (d *decoder) unsigned(bits int) uint64 {
 	n := d.Uint()
 	if n<<(64-bits)>>(64-bits) != n {
@@ -441,7 +470,7 @@ func (d *decoder) value(pl *Plan, p unsafe.Pointer, depth int) {
 // composite decodes a value whose type is not basic.
 func (d *decoder) composite(pl *Plan, p unsafe.Pointer, depth int) {
 	if depth > d.lim.MaxDepth {
-		panic(&LimitError{"MaxDepth", d.lim.MaxDepth, depth})
+		panic(&LimitError{What: "MaxDepth", Limit: d.lim.MaxDepth, Got: depth})
 	}
 	switch pl.Kind {
 	case Array:
@@ -461,17 +490,7 @@ func (d *decoder) composite(pl *Plan, p unsafe.Pointer, depth int) {
 	case Slice:
 		d.slice(pl, p)
 	case Map:
-		switch d.Byte() {
-		case TagNil:
-		case TagWhole:
-			o := d.objectRef()
-			if o.Form != FormMap || !d.mayRefer(o.Plan, pl) {
-				d.Fail("a map reference to an object of another type")
-			}
-			*(*unsafe.Pointer)(p) = o.Addr
-		default:
-			d.Fail("unknown kind of map")
-		}
+		d.mapReference(pl, p)
 	case Interface:
 		d.interfaceValue(pl, p, depth)
 	case Function:
@@ -485,6 +504,22 @@ func (d *decoder) composite(pl *Plan, p unsafe.Pointer, depth int) {
 	}
 }
 
+// mapReference decodes a value of a map type. The entries are in the body of the map's object.
+func (d *decoder) mapReference(pl *Plan, p unsafe.Pointer) {
+	tag := d.Byte()
+	if tag == TagNil {
+		return
+	}
+	if tag != TagWhole {
+		d.Fail("unknown kind of map")
+	}
+	o := d.objectRef()
+	if o.Form != FormMap || !d.mayRefer(o.Plan, pl) {
+		d.Fail("a map reference to an object of another type")
+	}
+	*(*unsafe.Pointer)(p) = o.Addr
+}
+
 // opaqueValue decodes a value whose type has an encoding of its own.
 func (d *decoder) opaqueValue(pl *Plan, p unsafe.Pointer) {
 	if err := pl.Encoding.Decode(p, d.Bytes(d.Count(1))); err != nil {
@@ -495,74 +530,79 @@ func (d *decoder) opaqueValue(pl *Plan, p unsafe.Pointer) {
 // objectRef reads the number of an object and returns the object.
 func (d *decoder) objectRef() *Object {
 	i := d.Int()
-	if i >= len(d.objs) {
-		d.Fail("object %d of %d", i, len(d.objs))
+	if i >= len(d.objects) {
+		d.Fail("object %d of %d", i, len(d.objects))
 	}
-	return &d.objs[i]
+	return &d.objects[i]
 }
 
 // maxSteps limits the number of steps to a value inside an object.
 const maxSteps = MaxTypeDepth
 
-// interior reads a reference into an object and returns the address of a value of type target. If
-// n > 0, the value is the first of n elements of one array.
-func (d *decoder) interior(target *Plan, n int) unsafe.Pointer {
-	o := d.objectRef()
-	left := d.Count(1) // steps that remain to be read
-	if o.Form == FormMap || left > maxSteps {
+// interior reads a reference into an object, which is a list of steps: indexes of elements and
+// fields. It returns the address of a value of type target. For a slice, that value is the first of
+// sliceCap elements of one array.
+func (d *decoder) interior(target *Plan, sliceCap int) unsafe.Pointer {
+	object := d.objectRef()
+	stepsLeft := d.Count(1) // steps that remain to be read
+	if object.Form == FormMap || stepsLeft > maxSteps {
 		d.Fail("an invalid reference into an object")
 	}
-	// cur is the type at p. If count > 0, p is the first of count elements, and the next step is an
-	// index.
-	p, cur, count := o.Addr, o.Plan, 0
-	if o.Form == FormArray {
-		count = o.Count
+	p, current := object.Addr, object.Plan // the value that the steps have reached, and its type
+	arrayLen := 0                          // if positive, p is the first of so many elements, and the next step is their index
+	if object.Form == FormArray {
+		arrayLen = object.Count
 	}
 	for {
-		if count > 0 {
-			if left == 0 {
+		if arrayLen > 0 {
+			if stepsLeft == 0 {
 				d.Fail("a reference that stops early")
 			}
 			i := d.Int()
-			left--
-			if i >= count {
-				d.Fail("element %d of %d", i, count)
+			stepsLeft--
+			if i >= arrayLen {
+				d.Fail("element %d of %d", i, arrayLen)
 			}
-			p = unsafe.Add(p, uintptr(i)*cur.Size)
-			if left == 0 && n > 0 && d.mayRefer(cur, target) && n <= count-i {
+			p = unsafe.Add(p, uintptr(i)*current.Size)
+			if stepsLeft == 0 && d.spansElements(target, sliceCap, current, arrayLen-i) {
 				return p
 			}
-			// A pointer to an array can lead to consecutive elements of a longer array.
-			if left == 0 && n == 0 && target.Kind == Array && d.mayRefer(cur, target.Elem) && target.Len <= count-i {
-				return p
-			}
-			count = 0
+			arrayLen = 0
 		}
-		if left == 0 {
+		if stepsLeft == 0 {
 			break
 		}
-		switch cur.Kind {
+		switch current.Kind {
 		case Array:
-			cur, count = cur.Elem, cur.Len
-			if count == 0 {
+			current, arrayLen = current.Elem, current.Len
+			if arrayLen == 0 {
 				d.Fail("an element of an empty array")
 			}
 		case Struct:
 			i := d.Int()
-			left--
-			if i >= len(cur.Fields) {
-				d.Fail("field %d of %d", i, len(cur.Fields))
+			stepsLeft--
+			if i >= len(current.Fields) {
+				d.Fail("field %d of %d", i, len(current.Fields))
 			}
-			p = unsafe.Add(p, cur.Fields[i].Offset)
-			cur = cur.Fields[i].Plan
+			p = unsafe.Add(p, current.Fields[i].Offset)
+			current = current.Fields[i].Plan
 		default:
-			d.Fail("a reference into a %s", ShortID(cur))
+			d.Fail("a reference into a %s", ShortID(current))
 		}
 	}
-	if n > 0 || !d.mayRefer(cur, target) {
-		d.Fail("a reference to a %s that leads to a %s", ShortID(target), ShortID(cur))
+	if sliceCap != noSlice || !d.mayRefer(current, target) {
+		d.Fail("a reference to a %s that leads to a %s", ShortID(target), ShortID(current))
 	}
 	return p
+}
+
+// spansElements reports whether a reference may cover some of the available elements of type elem.
+// A slice can do that, and so can a pointer to an array.
+func (d *decoder) spansElements(target *Plan, sliceCap int, elem *Plan, available int) bool {
+	if sliceCap != noSlice {
+		return d.mayRefer(elem, target) && sliceCap <= available
+	}
+	return target.Kind == Array && d.mayRefer(elem, target.Elem) && target.Len <= available
 }
 
 func (d *decoder) pointer(pl *Plan) unsafe.Pointer {
@@ -576,13 +616,13 @@ func (d *decoder) pointer(pl *Plan) unsafe.Pointer {
 		}
 		return o.Addr
 	case TagInterior:
-		return d.interior(pl.Elem, 0)
+		return d.interior(pl.Elem, noSlice)
 	case TagEmpty:
 		if pl.Elem.Size == 0 {
 			return reflect.New(pl.Elem.Type).UnsafePointer()
 		}
-		if d.mayBlank(pl.Elem) {
-			return d.blank(pl.Elem, 1)
+		if d.isFormerlyEmpty(pl.Elem) {
+			return d.newZeroValues(pl.Elem, 1)
 		}
 	case TagStd:
 		p, err := d.codec.namedPointer(pl.Type, d.Text())
@@ -595,24 +635,24 @@ func (d *decoder) pointer(pl *Plan) unsafe.Pointer {
 	return nil
 }
 
-// mayBlank reports whether each pointer to a type, and each slice of it, may get new zero values of
-// its own. That concerns a struct that was empty when it was stored, and has gained a field since.
-// The unit has no objects for such a struct, and does not record which pointers to it were equal.
+// isFormerlyEmpty reports whether a type is a struct that was stored without fields and may be
+// decoded although it has fields now. The unit has no objects for such a struct, and does not
+// record which pointers to it were equal, so each pointer and slice gets zero values of its own.
 // Only a program accepts that loss, because it is already deployed. A cell refuses the edit, and
 // keeps its type.
-func (d *decoder) mayBlank(pl *Plan) bool {
+func (d *decoder) isFormerlyEmpty(pl *Plan) bool {
 	_, inProgram := d.codec.Engine.(ProgramEngine)
 	return inProgram && pl.MinSize == 0
 }
 
-// blank returns n zero values of a type for which mayBlank holds.
-func (d *decoder) blank(pl *Plan, n int) unsafe.Pointer {
-	if n > (d.lim.MaxBytes-d.blankBytes)/int(pl.Size) {
+// newZeroValues returns n zero values of a type for which isFormerlyEmpty holds.
+func (d *decoder) newZeroValues(pl *Plan, n int) unsafe.Pointer {
+	if n > (d.lim.MaxBytes-d.zeroValueBytes)/int(pl.Size) {
 		d.Fail("the values of type %s need too much memory, now that it has fields", ShortID(pl))
 	}
-	d.blankBytes += n * int(pl.Size)
+	d.zeroValueBytes += n * int(pl.Size)
 	WarnOfFirstField(d.codec.Engine.(ProgramEngine), pl)
-	d.retyped = true // the unit lacks this object
+	d.typesChanged = true // the unit lacks this object
 	return reflect.MakeSlice(reflect.SliceOf(pl.Type), n, n).UnsafePointer()
 }
 
@@ -621,29 +661,30 @@ func (d *decoder) slice(pl *Plan, p unsafe.Pointer) {
 	if tag == TagNil {
 		return
 	}
-	h := sliceLayout{len: d.Int(), cap: d.Int()}
-	if h.len > h.cap {
-		d.Fail("a slice of length %d and capacity %d", h.len, h.cap)
+	s := sliceLayout{len: d.Int(), cap: d.Int()}
+	if s.len > s.cap {
+		d.Fail("a slice of length %d and capacity %d", s.len, s.cap)
 	}
 	switch {
-	case tag == TagEmpty && (h.cap == 0 || pl.Elem.Size == 0):
-		h.data = reflect.MakeSlice(reflect.SliceOf(pl.Elem.Type), 0, 0).UnsafePointer()
-	case tag == TagEmpty && d.mayBlank(pl.Elem):
-		h.data = d.blank(pl.Elem, h.cap)
-	case tag == TagWhole && h.cap > 0:
+	case tag == TagEmpty && (s.cap == 0 || pl.Elem.Size == 0):
+		s.data = reflect.MakeSlice(reflect.SliceOf(pl.Elem.Type), 0, 0).UnsafePointer()
+	case tag == TagEmpty && d.isFormerlyEmpty(pl.Elem):
+		s.data = d.newZeroValues(pl.Elem, s.cap)
+	case tag == TagWhole && s.cap > 0:
 		o := d.objectRef()
-		if o.Form != FormArray || !d.mayRefer(o.Plan, pl.Elem) || h.cap > o.Count {
-			d.Fail("a slice of %d %s in a %s", h.cap, ShortID(pl.Elem), ShortID(o.Plan))
+		if o.Form != FormArray || !d.mayRefer(o.Plan, pl.Elem) || s.cap > o.Count {
+			d.Fail("a slice of %d %s in a %s", s.cap, ShortID(pl.Elem), ShortID(o.Plan))
 		}
-		h.data = o.Addr
-	case tag == TagInterior && h.cap > 0:
-		h.data = d.interior(pl.Elem, h.cap)
+		s.data = o.Addr
+	case tag == TagInterior && s.cap > 0:
+		s.data = d.interior(pl.Elem, s.cap)
 	default:
 		d.Fail("unknown kind of slice")
 	}
-	*(*sliceLayout)(p) = h
+	*(*sliceLayout)(p) = s
 }
 
+// interfaceValue decodes an interface: a tag, the number of the dynamic type, and the value.
 func (d *decoder) interfaceValue(pl *Plan, p unsafe.Pointer, depth int) {
 	tag := d.Byte()
 	if tag == TagNil {
@@ -652,67 +693,70 @@ func (d *decoder) interfaceValue(pl *Plan, p unsafe.Pointer, depth int) {
 	if tag != TagWhole && tag != TagBoxed {
 		d.Fail("unknown kind of interface")
 	}
-	i := d.Int()
-	if i >= len(d.plans) || d.plans[i].Kind == Refused || d.plans[i].Kind == Interface {
+	typ := d.Int()
+	if typ >= len(d.plans) || d.plans[typ].Kind == Refused || d.plans[typ].Kind == Interface {
 		d.Fail("an interface with a value of unknown type")
 	}
-	dyn := d.plans[i]
-	if dyn.MinSize > d.Remaining() {
+	dynamic := d.plans[typ]
+	if dynamic.MinSize > d.Remaining() {
 		d.Fail("it ends too early")
 	}
-	if d.retyped {
-		checkHeld(dyn)
+	if d.typesChanged {
+		checkHeld(dynamic)
 	}
-	v, waiting := reflect.New(dyn.Type).Elem(), len(d.atEnd)
-	d.value(dyn, v.Addr().UnsafePointer(), depth+1)
+	v := reflect.New(dynamic.Type).Elem()
+	fixupsBefore := len(d.fixups)
+	d.value(dynamic, v.Addr().UnsafePointer(), depth+1)
 	if tag == TagBoxed {
-		v = d.box(pl, dyn, v)
+		v = d.box(pl, dynamic, v)
 	} else {
-		v = d.withName(pl, dyn, v)
+		v = d.boxIfDeclared(pl, dynamic, v)
 	}
 	if pl.Type == reflectType {
 		v = typeOfSample(v)
 	}
 	if !v.Type().AssignableTo(pl.Type) {
-		d.Fail("a %s in an interface of type %s", ShortID(dyn), ShortID(pl))
+		d.Fail("a %s in an interface of type %s", ShortID(dynamic), ShortID(pl))
 	}
-	container, content := reflect.NewAt(pl.Type, p).Elem(), v
+	container := reflect.NewAt(pl.Type, p).Elem()
+	content := v // a closure over v, which is assigned several times, would move it to the heap
 	container.Set(content)
-	// The interface has a copy of the value, so set it again after those changes.
-	if len(d.atEnd) > waiting {
-		d.atEnd = append(d.atEnd, func(*decoder) { container.Set(content) })
+	// The interface has a copy of the value, so set it again after the fixups of the value.
+	if len(d.fixups) > fixupsBefore {
+		d.fixups = append(d.fixups, func(*decoder) { container.Set(content) })
 	}
 }
 
-// withName returns the content of an interface for a value that was stored without a box, the
+// boxIfDeclared returns the content of an interface for a value that was stored without a box, the
 // struct in which yaegi records the type of a value. On yaegi, a value of a declared type gets a
 // box again.
-func (d *decoder) withName(pl, dyn *Plan, v reflect.Value) reflect.Value {
+func (d *decoder) boxIfDeclared(iface, dynamic *Plan, v reflect.Value) reflect.Value {
 	yaegi, onYaegi := d.codec.Engine.(*Boxer)
-	if !onYaegi || !isDeclared(dyn.Static) {
+	if !onYaegi || !isDeclared(dynamic.Static) {
 		return v
 	}
-	b, err := yaegi.box(pl.Type, dyn.Static, v, true)
+	const storedUnboxed = true
+	boxed, err := yaegi.box(iface.Type, dynamic.Static, v, storedUnboxed)
 	if err != nil {
-		d.Fail("%s: %v", ShortID(dyn), err)
+		d.Fail("%s: %v", ShortID(dynamic), err)
 	}
-	return b
+	return boxed
 }
 
-// box returns the content that the engine stores in an interface of type pl for value v.
-func (d *decoder) box(pl, dyn *Plan, v reflect.Value) reflect.Value {
+// box returns the content that the engine stores for v in an interface of type iface.
+func (d *decoder) box(iface, dynamic *Plan, v reflect.Value) reflect.Value {
 	if _, inProgram := d.codec.Engine.(ProgramEngine); inProgram {
 		return v
 	}
 	// A type that is also a part of a library's type, as blas64.General is of mat.Dense, can have a
 	// plan without a static type. A FuncEngine needs none, because its values keep their Go types.
 	_, keepsGoTypes := d.codec.Engine.(FuncEngine)
-	if d.codec.Engine == nil || (dyn.Static == nil && !keepsGoTypes) {
-		d.Fail("a value of type %s in an interface, which only an engine can restore", ShortID(dyn))
+	if d.codec.Engine == nil || (dynamic.Static == nil && !keepsGoTypes) {
+		d.Fail("a value of type %s in an interface, which only an engine can restore", ShortID(dynamic))
 	}
-	b, err := d.codec.Engine.Box(pl.Static, pl.Type, dyn.Static, v)
+	boxed, err := d.codec.Engine.Box(iface.Static, iface.Type, dynamic.Static, v)
 	if err != nil {
-		d.Fail("%s: %v", ShortID(dyn), err)
+		d.Fail("%s: %v", ShortID(dynamic), err)
 	}
-	return b
+	return boxed
 }

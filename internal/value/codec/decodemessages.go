@@ -13,9 +13,11 @@ import (
 
 // messageLayout has the fields of a generated message that the decoder examines.
 type messageLayout struct {
-	unknown, presence uintptr // offsets
-	singular          []MessageField
-	needBits          []MessageField // fields that the library ignores without their presence bit, and that are zero if absent
+	unknown, presence uintptr        // the offsets of UnknownField and PresenceField
+	singular          []MessageField // the fields that are neither repeated nor a oneof
+	// needBits are the fields that the library ignores unless their bit in PresenceField is set.
+	// They are zero if absent, so any other value shows that the bit must be set.
+	needBits []MessageField
 }
 
 // messageLayouts has the results of layoutOfMessage by their types.
@@ -29,10 +31,13 @@ func layoutOfMessage(rt reflect.Type) *messageLayout {
 	presence, hasBits := rt.FieldByName(PresenceField)
 	layout := &messageLayout{unknown: unknown.Offset, presence: presence.Offset}
 	for _, f := range MessageFields(PlanOfReflect(rt).Fields) {
-		if f.Number > 0 && !f.Repeated {
+		if f.Number <= 0 { // a oneof
+			continue
+		}
+		if !f.Repeated {
 			layout.singular = append(layout.singular, f)
 		}
-		if f.Number > 0 && hasBits && needsBit(rt, f) {
+		if hasBits && needsBit(rt, f) {
 			layout.needBits = append(layout.needBits, f)
 		}
 	}
@@ -44,11 +49,13 @@ func layoutOfMessage(rt reflect.Type) *messageLayout {
 // descriptor has the answer, and this package can reach that only by reflection. The names of the
 // methods are constants, because the linker would otherwise keep all methods of the program.
 func needsBit(rt reflect.Type, f MessageField) bool {
+	// descriptor = new(rt).ProtoReflect().Descriptor().Fields().ByNumber(f.Number)
 	message := reflect.New(rt).MethodByName("ProtoReflect").Call(nil)[0]
 	fields := message.MethodByName("Descriptor").Call(nil)[0].MethodByName("Fields").Call(nil)[0]
 	byNumber := fields.MethodByName("ByNumber")
 	descriptor := byNumber.Call([]reflect.Value{reflect.ValueOf(f.Number).Convert(byNumber.Type().In(0))})[0]
-	if !descriptor.MethodByName("Message").Call(nil)[0].IsNil() {
+	if isMessage := !descriptor.MethodByName("Message").Call(nil)[0].IsNil(); isMessage {
+		// A nil pointer marks an absent message, unless the library decodes the field lazily.
 		lazy, ok := descriptor.Interface().(interface{ IsLazy() bool })
 		return ok && lazy.IsLazy() && f.Field.Plan.Kind != Map
 	}
@@ -57,36 +64,38 @@ func needsBit(rt reflect.Type, f MessageField) bool {
 	return !f.HasDefault && !isClosedEnum && descriptor.MethodByName("HasPresence").Call(nil)[0].Bool()
 }
 
-func (f MessageField) at(message unsafe.Pointer) reflect.Value {
+// valueIn returns the field of the message at an address.
+func (f MessageField) valueIn(message unsafe.Pointer) reflect.Value {
 	return reflect.NewAt(f.Field.Plan.Type, unsafe.Add(message, f.Field.Offset)).Elem()
 }
 
-// finishMessage adapts a decoded message to its code. A field that has gained explicit presence
-// gets its bit.
+// finishMessage adapts a decoded message to the present code. A field that has gained explicit
+// presence gets its bit, and unknown fields are parsed again after all objects are decoded.
 func (d *decoder) finishMessage(pl *Plan, p unsafe.Pointer) {
 	layout := layoutOfMessage(pl.Type)
 	for _, f := range layout.needBits {
 		words := unsafe.Slice((*uint32)(unsafe.Add(p, layout.presence)), f.Bit/PresenceWord+1)
 		word, mask := &words[f.Bit/PresenceWord], uint32(1)<<(f.Bit%PresenceWord)
-		if *word&mask == 0 && !f.at(p).IsZero() {
+		if *word&mask == 0 && !f.valueIn(p).IsZero() {
 			*word |= mask
-			d.retyped = true
+			d.typesChanged = true
 		}
 	}
-	if len(*(*[]byte)(unsafe.Add(p, layout.unknown))) > 0 {
-		d.atEnd = append(d.atEnd, func(d *decoder) { d.learnFields(pl, p) })
+	if unknown := *(*[]byte)(unsafe.Add(p, layout.unknown)); len(unknown) > 0 {
+		d.fixups = append(d.fixups, func(d *decoder) { d.reparseUnknownFields(pl, p) })
 	}
 }
 
-// learnFields parses the unknown fields of a message again. Those that the present code declares
-// become ordinary fields.
-func (d *decoder) learnFields(pl *Plan, p unsafe.Pointer) {
+// reparseUnknownFields parses the unknown fields of a message again. Those that the present code
+// declares become ordinary fields.
+func (d *decoder) reparseUnknownFields(pl *Plan, p unsafe.Pointer) {
 	layout := layoutOfMessage(pl.Type)
-	for _, f := range layout.singular { // a value that the code has set is newer than an unknown field with its number
-		if v := f.at(p); !v.IsZero() {
+	// A value that the code has set is newer than an unknown field with its number, so it must win.
+	for _, f := range layout.singular {
+		if field := f.valueIn(p); !field.IsZero() {
 			// Clear the field during the merge, and put a copy of its value back afterwards.
-			defer v.Set(reflect.ValueOf(v.Interface()))
-			v.SetZero()
+			defer field.Set(reflect.ValueOf(field.Interface()))
+			field.SetZero()
 		}
 	}
 	unknown := (*[]byte)(unsafe.Add(p, layout.unknown))
@@ -98,6 +107,6 @@ func (d *decoder) learnFields(pl *Plan, p unsafe.Pointer) {
 	if bytes.Equal(*unknown, stored) {
 		*unknown = stored // keeps the array whose address package track has recorded
 	} else {
-		d.retyped = true
+		d.typesChanged = true
 	}
 }

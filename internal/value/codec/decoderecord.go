@@ -5,37 +5,37 @@ import (
 	"unsafe"
 )
 
-// The rows of a table or of a JSON file are values of the type map[string]any. This file decodes
-// them without reflection.
+// The rows of a table or of a JSON file are values of the type map[string]any, here called records.
+// This file decodes them without reflection.
 
-// maxSharedKeys limits the keys whose strings a record, which is one such map, reuses from the
-// record before it.
+// maxSharedKeys limits the keys whose strings a record reuses from the record before it.
 const maxSharedKeys = 256
 
-// record decodes the entries of a map[string]any. It reports false if the map needs the general
-// way.
+// record decodes the entries of a map[string]any. It reports false, and reads nothing, if the map
+// must be decoded by reflection.
 func (d *decoder) record(o *Object, m map[string]any) bool {
 	elem := o.Plan.Elem
-	if elem.Kind != Interface || o.Plan.Key.Encoding != nil || d.retyped {
+	if elem.Kind != Interface || o.Plan.Key.Encoding != nil || d.typesChanged {
 		return false
 	}
-	last := ""
+	lastKey := ""
 	for i := range o.Count {
 		key := d.recordKey(i)
-		if i > 0 && compareStrings(last, key) >= 0 {
+		if i > 0 && compareStrings(lastKey, key) >= 0 {
 			d.Fail("map keys out of order")
 		}
-		last = key
+		lastKey = key
 		if v, isScalar := d.jsonScalar(); isScalar {
 			m[key] = v
 			continue
 		}
-		v, waiting := new(any), len(d.atEnd)
-		d.value(elem, unsafe.Pointer(v), 1)
+		v := new(any)
+		fixupsBefore := len(d.fixups)
+		d.value(elem, unsafe.Pointer(v), entryDepth)
 		m[key] = *v
-		// The map has a copy of the value, so set it again after the changes in atEnd.
-		if len(d.atEnd) > waiting {
-			d.atEnd = append(d.atEnd, func(*decoder) { m[key] = *v })
+		// The map has a copy of the value, so set it again after the fixups of the value.
+		if len(d.fixups) > fixupsBefore {
+			d.fixups = append(d.fixups, func(*decoder) { m[key] = *v })
 		}
 	}
 	return true
@@ -56,7 +56,8 @@ func (d *decoder) recordKey(i int) string {
 	return d.recordKeys[i]
 }
 
-// jsonScalar reads an empty interface if it holds a string, a float64 or a bool.
+// jsonScalar reads a value of type any if it holds a string, a float64 or a bool. Otherwise it
+// reads nothing.
 func (d *decoder) jsonScalar() (v any, isScalar bool) {
 	start := d.Offset
 	if d.Byte() == TagWhole {

@@ -7,7 +7,7 @@ import "strings"
 type DescPlanner struct {
 	r     *Reader
 	descs []TypeDesc
-	made  []*Plan
+	made  []*Plan // by type number; nil until the type is planned
 }
 
 // NewDescPlanner returns a planner for the types that a reader has read.
@@ -16,70 +16,72 @@ func NewDescPlanner(r *Reader, descs []TypeDesc) DescPlanner {
 }
 
 // PlanOf returns the plan of the type with a number. It panics with a *CorruptError.
-func (m *DescPlanner) PlanOf(number int) *Plan { return m.plan(number, 0) }
+func (dp *DescPlanner) PlanOf(number int) *Plan { return dp.plan(number, 0) }
 
-func (m *DescPlanner) plan(i, depth int) *Plan {
-	if m.made[i] == nil && depth <= MaxTypeDepth {
-		if named := m.namedWithin(i); named != i { // plan the named type first, because it can mention type i
-			m.plan(named, depth+1)
+func (dp *DescPlanner) plan(i, depth int) *Plan {
+	if dp.made[i] == nil && depth <= MaxTypeDepth {
+		if named := dp.namedWithin(i); named != i { // plan the named type first, because it can mention type i
+			dp.plan(named, depth+1)
 		}
 	}
 	// A plan without an id is still being built, and has no name that could end the recursion.
-	if p := m.made[i]; p != nil {
-		if p.ID == "" {
-			m.r.Fail("a type without a name that mentions itself")
+	if pl := dp.made[i]; pl != nil {
+		if pl.ID == "" {
+			dp.r.Fail("a type without a name that mentions itself")
 		}
-		return p
+		return pl
 	}
 	if depth > MaxTypeDepth {
-		m.r.Fail("types nest too deeply")
+		dp.r.Fail("types nest too deeply")
 	}
-	d := &m.descs[i]
-	p := &Plan{Kind: d.Kind, Pkg: d.Pkg, Name: d.Name, Len: d.Len, Reason: d.Text, MinSize: d.MinSize}
-	m.made[i] = p
-	if d.Name != "" {
-		p.ID = strings.TrimPrefix(d.Pkg+"."+d.Name, ".")
+	desc := &dp.descs[i]
+	pl := &Plan{Kind: desc.Kind, Pkg: desc.Pkg, Name: desc.Name, Len: desc.Len, Reason: desc.Text, MinSize: desc.MinSize}
+	dp.made[i] = pl
+	if desc.Name != "" {
+		pl.ID = strings.TrimPrefix(desc.Pkg+"."+desc.Name, ".")
 	}
-	m.fillComponents(p, d, depth+1)
-	if p.ID == "" {
-		checkID(m.r, p)
-		p.ID = UnnamedID(p)
+	dp.fillComponents(pl, desc, depth+1)
+	if pl.ID == "" {
+		checkIDLength(dp.r, pl)
+		pl.ID = UnnamedID(pl)
 	}
-	return p
+	return pl
 }
 
 // namedWithin returns the number of the named type behind a pointer, slice, array or map type i. It
 // returns i if there is none.
-func (m *DescPlanner) namedWithin(i int) int {
-	at := i
+func (dp *DescPlanner) namedWithin(i int) int {
+	inner := i
 	for range MaxTypeDepth {
-		d := &m.descs[at]
-		if d.Name != "" {
-			return at
+		desc := &dp.descs[inner]
+		if desc.Name != "" {
+			return inner
 		}
-		if d.Kind != Pointer && d.Kind != Slice && d.Kind != Array && d.Kind != Map {
+		if desc.Kind != Pointer && desc.Kind != Slice && desc.Kind != Array && desc.Kind != Map {
 			break
 		}
-		at = d.Elem
+		inner = desc.Elem
 	}
 	return i
 }
 
-func (m *DescPlanner) fillComponents(p *Plan, d *TypeDesc, depth int) {
-	switch d.Kind {
+// fillComponents sets the properties of a plan that depend on its kind, such as elements and
+// fields.
+func (dp *DescPlanner) fillComponents(pl *Plan, desc *TypeDesc, depth int) {
+	switch desc.Kind {
 	case Interface, Function, Chan, Refused:
-		p.ID = d.Text
+		pl.ID = desc.Text
 	case Array, Slice, Pointer:
-		p.Elem = m.plan(d.Elem, depth)
+		pl.Elem = dp.plan(desc.Elem, depth)
 	case Map:
-		p.Key, p.Elem = m.plan(d.Key, depth), m.plan(d.Elem, depth)
+		pl.Key, pl.Elem = dp.plan(desc.Key, depth), dp.plan(desc.Elem, depth)
 	case Struct:
-		for _, f := range d.Fields {
-			p.Fields = append(p.Fields, Field{Name: f.Name, Tag: f.Tag, Embedded: f.Embedded, Plan: m.plan(f.Type, depth)})
+		for _, f := range desc.Fields {
+			pl.Fields = append(pl.Fields, Field{Name: f.Name, Tag: f.Tag, Embedded: f.Embedded, Plan: dp.plan(f.Type, depth)})
 		}
 	case Opaque:
-		if rt := StdTypes[d.Pkg+"."+d.Name]; rt != nil {
-			p.Type, p.Encoding = rt, PlanOfReflect(rt).Encoding
+		if rt := StdTypes[desc.Pkg+"."+desc.Name]; rt != nil {
+			pl.Type, pl.Encoding = rt, PlanOfReflect(rt).Encoding
 		}
 	}
 }

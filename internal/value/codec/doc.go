@@ -14,9 +14,13 @@
 // properties of times: a time.Time loses its monotonic reading, and a time in the zone Local of
 // another machine keeps its offset and abbreviation instead of the zone, but is stored as local
 // again.
+//
+// # Terms
+//
 // The variables of a unit are its roots. An object is a piece of memory: a root, the target of a
 // pointer, the array behind a slice, or a map. An engine is the interpreter or the compiled program
-// that holds the variables.
+// that holds the variables. An engine can wrap the value in an interface in a box, which records
+// the type that a cell has declared for the value. The id of a type is its canonical text.
 //
 // # Parts
 //
@@ -55,8 +59,8 @@
 //     gotypes has put into a Plan. Decode also calls the generated code of protobuf messages.
 //   - Malformed data causes a *CorruptError, and the memory for reading is bounded by a multiple of
 //     the data's length. Reader, UnitReader and DescPlanner panic with that error, so their callers
-//     defer [RecoverError]. That function must know the errors of all four packages, so they are
-//     all declared here.
+//     defer [RecoverError]. That function must also know the errors of track, valuejson and
+//     gotypes, so they are all declared here.
 //   - The package imports no interpreter, and none of the packages that build on it. It reaches
 //     them through [Engine], [ProgramEngine] and [ObjectIndex].
 //

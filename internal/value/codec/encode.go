@@ -16,6 +16,14 @@ import (
 	"unsafe"
 )
 
+// This file has Encode, and the writer that produces the format of doc.go. Encode first walks the
+// Graph of the variables. The graph finds their regions, which are the pieces of memory that become
+// objects, and the groups of variables that share regions. Then one writer encodes each group as a
+// unit. The writer's methods follow from the top down: the unit, values, references and maps.
+//
+// A value is read straight from memory: p is its address, the plan pl describes its type, and depth
+// counts the values around it.
+
 // Root is one variable of a namespace.
 type Root struct {
 	Name  string
@@ -83,12 +91,12 @@ func (c Codec) Encode(roots []Root) ([]Unit, error) {
 	return units, err
 }
 
-// WalkRoots walks the sorted roots, and calls the given function with their graph, perhaps several
-// times.
+// WalkRoots walks the sorted roots, and calls the given function with their graph. If the walk or
+// the function refuses a root, it may begin again, so the function can be called several times.
 func WalkRoots(c Codec, roots []Root, encode func(*Graph) error) error {
 	// extendedTypes are the standard types that release 0.1 refuses. Roots use them only if they
-	// need them, so that this release can read the other roots. Start without these types, and add
-	// them for each refused root.
+	// need them, so that nodes of release 0.1 can read the other roots. Start without these types,
+	// and add them for each refused root.
 	extended := make([]bool, len(roots))
 	for {
 		g := newGraph(c, roots, extended)
@@ -126,8 +134,8 @@ func SortRoots(roots []Root) ([]Root, error) {
 	return roots, nil
 }
 
-// encodeWithoutRefs is a fast path. It reports false if a root can contain references or cannot
-// be encoded.
+// encodeWithoutRefs is a fast path that needs no Graph. It reports false if a root can contain
+// references or cannot be encoded.
 func encodeWithoutRefs(roots []Root, lim Limits) ([]Unit, bool) {
 	units := make([]Unit, len(roots))
 	for i := range roots {
@@ -136,7 +144,8 @@ func encodeWithoutRefs(roots []Root, lim Limits) ([]Unit, bool) {
 			return nil, false
 		}
 		header := pl.SingleTable().Header
-		w := writer{lim: lim, out: make([]byte, 0, len(header)+pl.MinSize+16)}
+		const slack = 16 // for the two counts below, and for varints of several bytes
+		w := writer{lim: lim, out: make([]byte, 0, len(header)+pl.MinSize+slack)}
 		w.out = append(w.out, header...)
 		w.out = append(w.out, 0, 0) // no interface types, no objects
 		if err := w.value(pl, roots[i].Value.Addr().UnsafePointer(), 0); err != nil || len(w.out) > lim.MaxBytes {
@@ -152,8 +161,8 @@ func (g *Graph) units() ([]Unit, error) {
 	var units []Unit
 	for _, roots := range g.rootGroups() {
 		w := writer{g: g, lim: g.lim, out: *getBuffer()}
-		if len(g.roots) == 1 { // the rows of a matrix would grow the buffer many times
-			w.out = slices.Grow(w.out, g.usualSize())
+		if len(g.roots) == 1 { // all regions are in this unit, so avoid growing the buffer for each
+			w.out = slices.Grow(w.out, g.estimateSize())
 		}
 		u, err := w.namedUnit(roots)
 		if err != nil {
@@ -165,12 +174,14 @@ func (g *Graph) units() ([]Unit, error) {
 	return units, nil
 }
 
-// usualSize estimates the size of a unit with all regions, if most of their values have a fixed
+// objectOverhead estimates the bytes of an object's entry in the table, and of a reference to it.
+const objectOverhead = 16
+
+// estimateSize estimates the size of a unit with all regions, if most of their values have a fixed
 // size.
-func (g *Graph) usualSize() (size int) {
-	const reference = 16 // to a region, with its entry in the table of objects
+func (g *Graph) estimateSize() (size int) {
 	for _, r := range g.memory {
-		size += r.count*r.plan.MinSize + reference
+		size += r.count*r.plan.MinSize + objectOverhead
 	}
 	return min(size, g.lim.MaxBytes)
 }
@@ -185,11 +196,11 @@ func (g *Graph) rootGroups() [][]*region {
 	return slices.DeleteFunc(groups, func(roots []*region) bool { return roots == nil })
 }
 
-// namedUnit encodes a group of roots.
+// namedUnit encodes a group of roots, and adds the names of the variables and declarations.
 func (w *writer) namedUnit(roots []*region) (Unit, error) {
 	data, err := w.unit(roots)
 	if err != nil {
-		return Unit{}, w.g.explain(err)
+		return Unit{}, w.g.toUserError(err)
 	}
 	slices.Sort(w.decls)
 	u := Unit{Data: data, Decls: w.decls}
@@ -220,7 +231,7 @@ type writer struct {
 	lim         Limits
 	static      *TypeTable // types of the roots
 	dynamic     *TypeTable // types that occur only in interfaces
-	objs        []*region  // objects by number, from firstNumber on
+	objects     []*region  // objects by number, from firstNumber on
 	firstNumber int        // is 0 except in a PartWriter, whose unit already has the earlier objects
 	out         []byte     // bodies of the objects
 	// trialNumbers has the object numbers during a trial encoding, which finds the order of map
@@ -233,21 +244,22 @@ type writer struct {
 // their first mention and never by address, so that equal states have equal encodings.
 func (w *writer) unit(roots []*region) ([]byte, error) {
 	roots = slices.Clone(roots)
-	pls := make([]*Plan, len(roots))
+	plans := make([]*Plan, len(roots))
 	for i, r := range roots {
-		pls[i] = r.plan
+		plans[i] = r.plan
 		r.id = int32(i) // the roots are the first objects
 	}
 	var header []byte
-	w.static, header = TableOf(pls)
+	w.static, header = TableOf(plans)
 	w.dynamic = NewTable(w.static)
-	w.objs = roots
+	w.objects = roots
 	if err := w.objectBodies(); err != nil {
 		return nil, err
 	}
-	n := len(w.objs) - len(roots)
-	size := len(header) + len(w.dynamic.Data) + 8*n + 20 // an estimate of the bytes before the bodies
-	pooled := cap(w.out) <= maxPooledBytes
+	// Only now are all types and objects known, whose tables precede the bodies.
+	nonRoots := len(w.objects) - len(roots)
+	size := len(header) + len(w.dynamic.Data) + 8*nonRoots + 20 // an estimate of the bytes before the bodies
+	pooled := cap(w.out) <= maxPooledBytes                      // the buffer will be reused, so the bodies must be copied
 	if pooled {
 		size += len(w.out)
 	}
@@ -255,62 +267,61 @@ func (w *writer) unit(roots []*region) ([]byte, error) {
 	data = append(data, header...)
 	data = binary.AppendUvarint(data, uint64(len(w.dynamic.Plans)))
 	data = append(data, w.dynamic.Data...)
-	data = binary.AppendUvarint(data, uint64(n))
-	for _, r := range w.objs[len(roots):] {
-		i, _ := w.dynamic.Lookup(r.plan)
-		data = append(data, byte(r.form))
-		data = binary.AppendUvarint(data, uint64(i))
-		if r.form != FormSingle {
-			data = binary.AppendUvarint(data, uint64(r.count))
-		}
+	data = binary.AppendUvarint(data, uint64(nonRoots))
+	for _, r := range w.objects[len(roots):] {
+		data = AppendObject(data, w.dynamic, r.plan, r.form, r.count)
 	}
 	size = len(data) + len(w.out)
 	switch {
 	case size > w.lim.MaxBytes:
-		return nil, &LimitError{"MaxBytes", w.lim.MaxBytes, size}
+		return nil, &LimitError{What: "MaxBytes", Limit: w.lim.MaxBytes, Got: size}
 	case pooled || size > cap(w.out):
 		return append(data, w.out...), nil
 	}
 	return slices.Insert(w.out, 0, data...), nil // a large buffer becomes the unit
 }
 
-// objectBodies encodes all objects. Encoding one object can add further objects. Maps whose keys
-// contain references are encoded last, because the order of their entries depends on the numbers
-// of all other objects. Each body is still placed in the order of object numbers.
+// objectBodies encodes all objects in the order of their numbers. Encoding one object can add
+// further objects.
 func (w *writer) objectBodies() error {
-	var postponed []int // numbers of the postponed maps
-	var bodies [][]byte // bodies by object number; nil until a map is postponed
-	for next := 0; next < len(w.objs) || len(postponed) > 0; {
-		i := next
-		if next == len(w.objs) { // only postponed maps are left
+	for i := 0; i < len(w.objects); i++ {
+		if w.objects[i].hasRefKeys {
+			return w.bodiesPostponingMaps(i)
+		}
+		w.g.current = w.objects[i]
+		if err := w.objectBody(w.objects[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// bodiesPostponingMaps continues objectBodies at the first map whose keys contain references. Such
+// maps are encoded last, because the order of their entries depends on the numbers of all other
+// objects. Each body is still placed in the order of object numbers.
+func (w *writer) bodiesPostponingMaps(firstMap int) error {
+	// By object number. The first element has all bodies so far: object 0 is a root, never a map.
+	bodies := make([][]byte, firstMap)
+	bodies[0], w.out = w.out, nil
+	var postponed []int // numbers of the maps
+	for len(bodies) < len(w.objects) || len(postponed) > 0 {
+		i := len(bodies)
+		if i == len(w.objects) { // only postponed maps are left
 			i, postponed = postponed[0], postponed[1:]
 		} else {
-			next++
-			if w.objs[i].keyRefs {
-				if bodies == nil {
-					// The first element has all bodies so far. Object 0 is a variable, never a map.
-					bodies = append([][]byte{w.out}, make([][]byte, i-1)...)
-					w.out = nil
-				}
+			bodies = append(bodies, nil)
+			if w.objects[i].hasRefKeys {
 				postponed = append(postponed, i)
-				bodies = append(bodies, nil)
 				continue
 			}
 		}
-		w.g.current = w.objs[i]
-		if err := w.objectBody(w.objs[i]); err != nil {
+		w.g.current = w.objects[i]
+		if err := w.objectBody(w.objects[i]); err != nil {
 			return err
 		}
-		if bodies != nil {
-			if i == len(bodies) {
-				bodies = append(bodies, nil)
-			}
-			bodies[i], w.out = w.out, nil
-		}
+		bodies[i], w.out = w.out, nil
 	}
-	if bodies != nil {
-		w.out = bytes.Join(bodies, nil)
-	}
+	w.out = bytes.Join(bodies, nil)
 	return nil
 }
 
@@ -321,7 +332,7 @@ func (w *writer) objectBody(r *region) error {
 	}
 	err := w.elements(r.plan, r.addr, r.count, 0)
 	if err == nil && len(w.out) > w.lim.MaxBytes {
-		err = &LimitError{"MaxBytes", w.lim.MaxBytes, len(w.out)}
+		err = &LimitError{What: "MaxBytes", Limit: w.lim.MaxBytes, Got: len(w.out)}
 	}
 	return err
 }
@@ -331,17 +342,18 @@ func (w *writer) int(n int64)   { w.out = binary.AppendVarint(w.out, n) }
 
 func (w *writer) string(s string) { w.out = AppendString(w.out, s) }
 
-// elements encodes n consecutive values in memory.
+// elements encodes n consecutive values in memory. It has fast paths for common basic types, and
+// otherwise encodes value by value.
 func (w *writer) elements(pl *Plan, p unsafe.Pointer, n int, depth int) error {
 	if pl.MinSize > 0 && n > w.lim.MaxBytes/pl.MinSize {
-		return &LimitError{"MaxBytes", w.lim.MaxBytes, n * pl.MinSize}
+		return &LimitError{What: "MaxBytes", Limit: w.lim.MaxBytes, Got: n * pl.MinSize}
 	}
 	if pl.MinSize == 0 {
 		return nil
 	}
 	switch pl.Kind {
 	case Array:
-		if pl.Elem.Kind < String { // numbers, such as the channels of pixels, are one list in memory and in the bytes
+		if pl.Elem.Kind.isNumberOrBool() { // arrays of numbers are one list, in memory and in the bytes
 			return w.elements(pl.Elem, p, n*pl.Len, depth+1)
 		}
 	case Uint8, Int8:
@@ -374,7 +386,7 @@ func (w *writer) elements(pl *Plan, p unsafe.Pointer, n int, depth int) error {
 			return err
 		}
 		if len(w.out) > w.lim.MaxBytes {
-			return &LimitError{"MaxBytes", w.lim.MaxBytes, len(w.out)}
+			return &LimitError{What: "MaxBytes", Limit: w.lim.MaxBytes, Got: len(w.out)}
 		}
 	}
 	return nil
@@ -437,7 +449,7 @@ func (w *writer) value(pl *Plan, p unsafe.Pointer, depth int) error {
 		}
 		s := *(*string)(p)
 		if len(s) > w.lim.MaxBytes {
-			return &LimitError{"MaxBytes", w.lim.MaxBytes, len(s)}
+			return &LimitError{What: "MaxBytes", Limit: w.lim.MaxBytes, Got: len(s)}
 		}
 		w.string(s)
 	default:
@@ -510,13 +522,13 @@ const (
 // objectNumber writes the number of an object. An object gets its number when it is first
 // mentioned.
 func (w *writer) objectNumber(r *region) {
-	if w.trialNumbers != nil && r.id < 0 { // a trial must not use up a real number
+	if w.trialNumbers != nil && r.id == unnumbered { // a trial must not use up a real number
 		w.trialNumber(r)
 		return
 	}
-	if r.id < 0 {
-		r.id = int32(w.firstNumber + len(w.objs))
-		w.objs = append(growIfFull(w.objs), r)
+	if r.id == unnumbered {
+		r.id = int32(w.firstNumber + len(w.objects))
+		w.objects = append(growIfFull(w.objects), r)
 		if r.form == FormMap {
 			r.count = MapValue(r.plan, r.addr).Len()
 		}
@@ -524,22 +536,23 @@ func (w *writer) objectNumber(r *region) {
 	w.uint(uint64(r.id))
 }
 
-// findObject returns the object that contains the value of type target at p. If n > 0, the value
-// is the first of n elements of an array. If whole is set, the value or array is the complete
-// object. Otherwise path has the steps from the object's start to the value.
-func (w *writer) findObject(p unsafe.Pointer, target *Plan, n int) (r *region, path []int, whole bool, err error) {
-	r = w.g.regionAt(p, target, n)
+// findObject returns the object that contains the value of type target at p. For a slice, that
+// value is the first of sliceCap elements of an array. whole reports whether the reference leads to
+// the start of an object of just that type. Otherwise path has the steps from the object's start to
+// the value.
+func (w *writer) findObject(p unsafe.Pointer, target *Plan, sliceCap int) (r *region, path []int, whole bool, err error) {
+	r = w.g.regionAt(p, target, sliceCap)
 	if r == nil {
 		return nil, nil, false, w.refuse("a reference into memory of unknown type")
 	}
 	want := FormSingle
-	if n > 0 {
+	if sliceCap != noSlice {
 		want = FormArray
 	}
 	if r.addr == p && r.form == want && sameType(r.plan, target) {
 		return r, nil, true, nil
 	}
-	path, ok := stepsTo(r, p, target, n)
+	path, ok := stepsTo(r, p, target, sliceCap)
 	if !ok {
 		return nil, nil, false, w.refuse("a reference to a %s inside memory of type %s", ShortID(target), ShortID(r.plan))
 	}
@@ -555,17 +568,17 @@ func (w *writer) interior(r *region, path []int) {
 	}
 }
 
-func (w *writer) pointer(pl *Plan, q unsafe.Pointer) error {
+func (w *writer) pointer(pl *Plan, target unsafe.Pointer) error {
 	switch {
-	case q == nil:
+	case target == nil:
 		w.out = append(w.out, TagNil)
-	case w.g.pointerName(pl, q) != "":
+	case w.g.pointerName(pl, target) != "": // such as io.EOF, which keeps its identity
 		w.out = append(w.out, TagStd)
-		w.out = AppendString(w.out, w.g.pointerName(pl, q))
+		w.out = AppendString(w.out, w.g.pointerName(pl, target))
 	case pl.Elem.Size == 0:
 		w.out = append(w.out, TagEmpty)
 	default:
-		r, path, whole, err := w.findObject(q, pl.Elem, 0)
+		r, path, whole, err := w.findObject(target, pl.Elem, noSlice)
 		if err != nil {
 			return err
 		}
@@ -625,29 +638,29 @@ func (w *writer) sliceExtent(tag byte, s sliceLayout) {
 }
 
 func (w *writer) interfaceValue(pl *Plan, p unsafe.Pointer, depth int) error {
-	h, err := w.g.interfaceContent(pl, p)
+	held, err := w.g.interfaceContent(pl, p)
 	if err != nil {
 		return err
 	}
 	switch {
-	case h.plan == nil:
+	case held.plan == nil:
 		w.out = append(w.out, TagNil)
 		return nil
-	case h.boxed:
+	case held.boxed:
 		w.out = append(w.out, TagBoxed)
 	default:
 		w.out = append(w.out, TagWhole)
 	}
-	w.uint(uint64(w.dynamic.Add(h.plan)))
-	if err := w.value(h.plan, h.addr, depth+1); err != nil {
-		return prependPath(err, ".("+ShortID(h.plan)+")")
+	w.uint(uint64(w.dynamic.Add(held.plan)))
+	if err := w.value(held.plan, held.addr, depth+1); err != nil {
+		return prependPath(err, ".("+ShortID(held.plan)+")")
 	}
 	return nil
 }
 
-// entry is a map entry to be encoded.
-type entry struct {
-	sort       []byte // sort key, usually the encoded map key
+// mapEntry is a map entry to be encoded.
+type mapEntry struct {
+	sortKey    []byte // the encoded map key, after a prefix that depends on the kind of key
 	key, value reflect.Value
 }
 
@@ -655,47 +668,50 @@ type entry struct {
 func (w *writer) mapEntries(r *region) error {
 	m := MapValue(r.plan, r.addr)
 	r.count = m.Len()
-	if done := w.commonMap(r.plan, m); done {
+	if w.commonMap(m) {
 		return nil
 	}
-	if r.keyRefs {
+	if r.hasRefKeys {
 		return w.mapByReferences(r, m)
 	}
 	if !r.plan.Key.HasRefs {
 		return w.mapByBytes(r.plan, m)
 	}
-	es := make([]entry, 0, r.count)
-	kp, ep := r.plan.Key, r.plan.Elem
-	out := w.out
+	return w.mapByTypes(r.plan, m)
+}
+
+// mapByTypes encodes a map whose keys mention no objects, but can mention types, in interfaces.
+func (w *writer) mapByTypes(pl *Plan, m reflect.Value) error {
+	entries := make([]mapEntry, 0, m.Len())
+	keyPlan, elemPlan := pl.Key, pl.Elem
+	key := reflect.New(keyPlan.Type).Elem()
+	// Types must get their numbers in the final order of the keys. So encode each key first into a
+	// temporary buffer and type table, only to sort it.
+	realOut, realTable := w.out, w.dynamic
 	w.out = nil
-	key := reflect.New(kp.Type).Elem()
-	// These keys mention no objects, so they can be encoded in any order. But they can mention
-	// types, which must be numbered in the final order. So each key gets a temporary type table
-	// here.
-	save := w.dynamic
 	for it := m.MapRange(); it.Next(); {
 		key.SetIterKey(it)
-		w.dynamic = NewTable(save)
+		w.dynamic = NewTable(realTable)
 		from := len(w.out)
-		if err := w.value(kp, key.Addr().UnsafePointer(), 1); err != nil {
+		if err := w.value(keyPlan, key.Addr().UnsafePointer(), entryDepth); err != nil {
 			return err
 		}
-		e := entry{sort: w.withTypes(w.out[from:]), key: reflect.New(kp.Type).Elem(), value: it.Value()}
+		e := mapEntry{sortKey: w.sortKey(w.out[from:]), key: reflect.New(keyPlan.Type).Elem(), value: it.Value()}
 		e.key.Set(key)
-		es = append(es, e)
+		entries = append(entries, e)
 	}
-	w.dynamic, w.out = save, out
-	slices.SortFunc(es, func(a, b entry) int { return bytes.Compare(a.sort, b.sort) })
-	elem := reflect.New(ep.Type).Elem()
-	for i := range es {
-		if i > 0 && bytes.Equal(es[i].sort, es[i-1].sort) {
+	w.out, w.dynamic = realOut, realTable
+	slices.SortFunc(entries, func(a, b mapEntry) int { return bytes.Compare(a.sortKey, b.sortKey) })
+	elem := reflect.New(elemPlan.Type).Elem()
+	for i := range entries {
+		if i > 0 && bytes.Equal(entries[i].sortKey, entries[i-1].sortKey) {
 			return w.refuse("%s", reasonEqualKeys)
 		}
-		if err := w.value(kp, es[i].key.Addr().UnsafePointer(), 1); err != nil {
+		if err := w.value(keyPlan, entries[i].key.Addr().UnsafePointer(), entryDepth); err != nil {
 			return err
 		}
-		elem.Set(es[i].value)
-		if err := w.value(ep, elem.Addr().UnsafePointer(), 1); err != nil {
+		elem.Set(entries[i].value)
+		if err := w.value(elemPlan, elem.Addr().UnsafePointer(), entryDepth); err != nil {
 			return prependPath(err, "[key]")
 		}
 	}
@@ -704,42 +720,45 @@ func (w *writer) mapEntries(r *region) error {
 
 // mapByBytes encodes a map whose keys mention neither objects nor types.
 func (w *writer) mapByBytes(pl *Plan, m reflect.Value) error {
-	type sortKey struct {
+	type keyRef struct {
 		prefix uint64 // the first bytes of the encoded key, which decide most comparisons
-		index  int
+		index  int    // of the entry, in the order of iteration
 	}
 	n := m.Len()
-	order, ends := make([]sortKey, n), make([]int, n+1)
-	key, values := reflect.New(pl.Key.Type).Elem(), reflect.MakeSlice(reflect.SliceOf(pl.Elem.Type), n, n)
-	keys := writer{g: w.g, lim: w.lim}
-	encoded := func(i int) []byte { return keys.out[ends[i]:ends[i+1]] }
-	// For each key, the number of the copied zone that keeps it apart from an equal time; nil if
-	// the keys have no time.
-	var twins []int
-	var lastZone *time.Location
-	// keyTime points into key, and so shows the time of the current key.
-	keyTime := timeIn(pl.Key, key.Addr().UnsafePointer())
+	order := make([]keyRef, n)
+	values := reflect.MakeSlice(reflect.SliceOf(pl.Elem.Type), n, n)
+	keys := writer{g: w.g, lim: w.lim} // collects all encoded keys
+	offsets := make([]int, n+1)        // of each key in keys.out, and of their end
+	encoded := func(i int) []byte { return keys.out[offsets[i]:offsets[i+1]] }
+	key := reflect.New(pl.Key.Type).Elem()
+
+	// Keys with a time can differ only in the address of its zone, and so have equal bytes. Decode
+	// has numbered such zones, and their twinNumber breaks the tie.
+	keyTime := timeIn(pl.Key, key.Addr().UnsafePointer()) // points into key; nil without a time
+	var twins []int                                       // by index; nil without a time
+	var checkedZone *time.Location
+
 	for i, it := 0, m.MapRange(); it.Next(); i++ {
 		key.SetIterKey(it)
 		if keyTime != nil {
 			twins = append(twins, twinNumber(*keyTime))
-			if keyTime.Location() != lastZone {
-				lastZone = keyTime.Location()
+			if keyTime.Location() != checkedZone {
+				checkedZone = keyTime.Location()
 				if err := w.checkKeyZone(*keyTime); err != nil {
 					return err
 				}
 			}
 		}
 		values.Index(i).SetIterValue(it)
-		if err := keys.value(pl.Key, key.Addr().UnsafePointer(), 1); err != nil {
+		if err := keys.value(pl.Key, key.Addr().UnsafePointer(), entryDepth); err != nil {
 			return err
 		}
-		ends[i+1] = len(keys.out)
+		offsets[i+1] = len(keys.out)
 		var prefix [8]byte
 		copy(prefix[:], encoded(i))
-		order[i] = sortKey{binary.BigEndian.Uint64(prefix[:]), i}
+		order[i] = keyRef{prefix: binary.BigEndian.Uint64(prefix[:]), index: i}
 	}
-	compare := func(a, b sortKey) int {
+	compare := func(a, b keyRef) int {
 		if a.prefix != b.prefix {
 			return cmp.Compare(a.prefix, b.prefix)
 		}
@@ -755,7 +774,7 @@ func (w *writer) mapByBytes(pl *Plan, m reflect.Value) error {
 			return w.refuse("%s", reasonEqualKeys)
 		}
 		w.out = append(w.out, encoded(k.index)...)
-		if err := w.value(pl.Elem, values.Index(k.index).Addr().UnsafePointer(), 1); err != nil {
+		if err := w.value(pl.Elem, values.Index(k.index).Addr().UnsafePointer(), entryDepth); err != nil {
 			return prependPath(err, "[key]")
 		}
 	}
@@ -765,13 +784,13 @@ func (w *writer) mapByBytes(pl *Plan, m reflect.Value) error {
 // EncodeKey returns the bytes of the map key at p, which must have no references.
 func EncodeKey(pl *Plan, p unsafe.Pointer, lim Limits) ([]byte, error) {
 	w := writer{lim: lim}
-	err := w.value(pl, p, 1)
+	err := w.value(pl, p, entryDepth)
 	return w.out, err
 }
 
-// withTypes returns the sort key for an encoded map key: the ids of the types that only this key
-// mentions, followed by its bytes.
-func (w *writer) withTypes(key []byte) []byte {
+// sortKey returns the sort key for an encoded map key: the ids of the types that only this key
+// mentions, followed by its bytes. The writer's dynamic table must be a temporary one for this key.
+func (w *writer) sortKey(key []byte) []byte {
 	var b []byte
 	for _, pl := range w.dynamic.Plans {
 		b = AppendString(b, pl.ID)
@@ -781,23 +800,23 @@ func (w *writer) withTypes(key []byte) []byte {
 
 // commonMap encodes maps of the most common types without reflection. It reports false for other
 // types.
-func (w *writer) commonMap(pl *Plan, m reflect.Value) bool {
+func (w *writer) commonMap(m reflect.Value) bool {
 	p := m.Addr().UnsafePointer()
 	switch m.Type() {
 	case reflect.TypeFor[map[string]int]():
-		sortedEntries(w, *(*map[string]int)(p), func(k string, v int) {
+		forEachSorted(*(*map[string]int)(p), func(k string, v int) {
 			w.out = binary.AppendVarint(AppendString(w.out, k), int64(v))
 		})
 	case reflect.TypeFor[map[string]string]():
-		sortedEntries(w, *(*map[string]string)(p), func(k, v string) {
+		forEachSorted(*(*map[string]string)(p), func(k, v string) {
 			w.out = AppendString(AppendString(w.out, k), v)
 		})
 	case reflect.TypeFor[map[string]float64]():
-		sortedEntries(w, *(*map[string]float64)(p), func(k string, v float64) {
+		forEachSorted(*(*map[string]float64)(p), func(k string, v float64) {
 			w.out = binary.LittleEndian.AppendUint64(AppendString(w.out, k), math.Float64bits(v))
 		})
 	case reflect.TypeFor[map[string]bool]():
-		sortedEntries(w, *(*map[string]bool)(p), func(k string, v bool) {
+		forEachSorted(*(*map[string]bool)(p), func(k string, v bool) {
 			w.out = AppendBool(AppendString(w.out, k), v)
 		})
 	default:
@@ -806,8 +825,8 @@ func (w *writer) commonMap(pl *Plan, m reflect.Value) bool {
 	return true
 }
 
-// sortedEntries calls put for each entry, in the order of the encoded keys.
-func sortedEntries[V any](w *writer, m map[string]V, put func(string, V)) {
+// forEachSorted calls put for each entry, in the order of the encoded keys.
+func forEachSorted[V any](m map[string]V, put func(string, V)) {
 	keys := make([]string, 0, len(m))
 	for k := range m {
 		keys = append(keys, k)
@@ -821,8 +840,10 @@ func sortedEntries[V any](w *writer, m map[string]V, put func(string, V)) {
 // compareStrings compares strings in the order of their encodings, which begin with the length.
 func compareStrings(a, b string) int {
 	if len(a) != len(b) {
-		var x, y [binary.MaxVarintLen64]byte
-		return bytes.Compare(x[:binary.PutUvarint(x[:], uint64(len(a)))], y[:binary.PutUvarint(y[:], uint64(len(b)))])
+		var bufA, bufB [binary.MaxVarintLen64]byte
+		sizeA := binary.PutUvarint(bufA[:], uint64(len(a)))
+		sizeB := binary.PutUvarint(bufB[:], uint64(len(b)))
+		return bytes.Compare(bufA[:sizeA], bufB[:sizeB])
 	}
 	return cmp.Compare(a, b)
 }

@@ -108,11 +108,12 @@ func (e *MethodError) Error() string {
 // InvalidText returns the error for text in a result that is not valid UTF-8.
 func InvalidText(text string) error { return &textError{text} }
 
+// textError is the result of InvalidText.
 type textError struct{ text string }
 
 func (e *textError) Error() string {
 	const context = 20 // bytes before and after the first invalid one
-	at := 0
+	at := 0            // the offset of the first invalid byte
 	for at < len(e.text) {
 		r, size := utf8.DecodeRuneInString(e.text[at:])
 		if r == utf8.RuneError && size == 1 {
@@ -124,11 +125,11 @@ func (e *textError) Error() string {
 		e.text[max(at-context, 0):min(at+context, len(e.text))])
 }
 
-// RecoverError turns a panic with an error of this package into a returned error. Call it with
-// defer.
+// RecoverError turns a panic with an error of this package, or with a *headroom.Error, into a
+// returned error. Other panics continue. Call it with defer.
 func RecoverError(err *error) {
 	switch e := recover().(type) {
-	case nil:
+	case nil: // no panic
 	case *CorruptError:
 		*err = e
 	case *LimitError:

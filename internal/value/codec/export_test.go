@@ -4,7 +4,7 @@ package codec
 const (
 	NamedFlag   = namedFlag
 	MaxZoneName = maxZoneName
-	ZoneAt      = zoneAt
+	ZoneAt      = zoneKindOffset
 	ZoneLocal   = zoneLocal
 	ZoneNamed   = zoneNamed
 )

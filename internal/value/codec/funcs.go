@@ -9,6 +9,10 @@ import (
 	"unsafe"
 )
 
+// This file stores function values, which needs a FuncEngine. A function value is the name of its
+// code and its captured variables. The file has the part of the Graph, the writer, the decoder and
+// the UnitReader for them, and at last the lookup of unnamed types that only such an engine knows.
+
 // Func describes a function value: its code and the variables that it has captured.
 type Func struct {
 	Name     string     // name of the code; it is the same in every process that has the namespace
@@ -28,9 +32,10 @@ type Captured struct {
 // any type.
 type FuncEngine interface {
 	Engine
-	// Func describes a function value. word is the value in memory and is not nil. The text of an
-	// error completes the sentence "the variable cannot be kept: it is …".
-	Func(word unsafe.Pointer) (Func, error)
+	// Func describes a function value. funcValue is the pointer that a variable of a function type
+	// holds, and is not nil. The text of an error completes the sentence "the variable cannot be
+	// kept: it is …".
+	Func(funcValue unsafe.Pointer) (Func, error)
 	// MakeFunc returns a function value of reflect type rt. name and captured are those that Func
 	// returned.
 	MakeFunc(rt reflect.Type, name string, captured []reflect.Value) (unsafe.Pointer, error)
@@ -43,35 +48,37 @@ type FuncEngine interface {
 const tagFunc = 6
 
 // describeFunc asks the engine for the description of a function value.
-func (g *Graph) describeFunc(word unsafe.Pointer) (Func, error) {
-	e, ok := g.engine.(FuncEngine)
+func (g *Graph) describeFunc(funcValue unsafe.Pointer) (Func, error) {
+	engine, ok := g.engine.(FuncEngine)
 	if !ok {
 		return Func{}, g.refuse("a func value")
 	}
-	f, err := e.Func(word)
+	fn, err := engine.Func(funcValue)
 	if err != nil {
 		return Func{}, g.refuse("%s", err.Error())
 	}
-	return f, nil
+	return fn, nil
 }
 
 // capturedPlan returns the plan for the type of a captured variable.
-func (g *Graph) capturedPlan(c *Captured) *Plan { return g.plan(c.Type, c.Value.Type()) }
+func (g *Graph) capturedPlan(variable *Captured) *Plan {
+	return g.plan(variable.Type, variable.Value.Type())
+}
 
 // walkFunc finds the references in the captured variables of the function value at p.
 func (g *Graph) walkFunc(p unsafe.Pointer, depth int) error {
-	word := *(*unsafe.Pointer)(p)
-	if word == nil {
+	funcValue := *(*unsafe.Pointer)(p)
+	if funcValue == nil {
 		return nil
 	}
-	f, err := g.describeFunc(word)
+	fn, err := g.describeFunc(funcValue)
 	if err != nil {
 		return err
 	}
-	for i := range f.Captured {
-		c := &f.Captured[i]
-		if err := g.walkValue(g.capturedPlan(c), c.Value.Addr().UnsafePointer(), depth+1); err != nil {
-			return prependPath(err, "{"+c.Name+"}")
+	for i := range fn.Captured {
+		variable := &fn.Captured[i]
+		if err := g.walkValue(g.capturedPlan(variable), variable.Value.Addr().UnsafePointer(), depth+1); err != nil {
+			return prependPath(err, "{"+variable.Name+"}")
 		}
 	}
 	return nil
@@ -80,66 +87,66 @@ func (g *Graph) walkFunc(p unsafe.Pointer, depth int) error {
 // pathInFunc returns the path from the function value at p, through a captured variable, to a
 // reference to the region to.
 func (g *Graph) pathInFunc(p unsafe.Pointer, to *region) (string, bool) {
-	word := *(*unsafe.Pointer)(p)
-	if word == nil {
+	funcValue := *(*unsafe.Pointer)(p)
+	if funcValue == nil {
 		return "", false
 	}
-	f, err := g.describeFunc(word)
+	fn, err := g.describeFunc(funcValue)
 	if err != nil {
 		return "", false
 	}
-	for i := range f.Captured {
-		c := &f.Captured[i]
-		if s, ok := g.pathInValue(g.capturedPlan(c), c.Value.Addr().UnsafePointer(), to); ok {
-			return "{" + c.Name + "}" + s, true
+	for i := range fn.Captured {
+		variable := &fn.Captured[i]
+		if path, ok := g.pathInValue(g.capturedPlan(variable), variable.Value.Addr().UnsafePointer(), to); ok {
+			return "{" + variable.Name + "}" + path, true
 		}
 	}
 	return "", false
 }
 
 func (w *writer) function(p unsafe.Pointer, depth int) error {
-	word := *(*unsafe.Pointer)(p)
-	if word == nil {
+	funcValue := *(*unsafe.Pointer)(p)
+	if funcValue == nil {
 		w.out = append(w.out, TagNil)
 		return nil
 	}
 	if w.g == nil {
 		return w.refuse("a func value")
 	}
-	f, err := w.g.describeFunc(word)
+	fn, err := w.g.describeFunc(funcValue)
 	if err != nil {
 		return err
 	}
-	for _, n := range f.Decls {
-		if !slices.Contains(w.decls, n) {
-			w.decls = append(w.decls, n)
+	for _, decl := range fn.Decls {
+		if !slices.Contains(w.decls, decl) {
+			w.decls = append(w.decls, decl)
 		}
 	}
-	w.out = AppendString(append(w.out, tagFunc), f.Name)
-	w.uint(uint64(len(f.Captured)))
-	for i := range f.Captured {
-		c := &f.Captured[i]
-		pl := w.g.capturedPlan(c)
+	w.out = AppendString(append(w.out, tagFunc), fn.Name)
+	w.uint(uint64(len(fn.Captured)))
+	for i := range fn.Captured {
+		variable := &fn.Captured[i]
+		pl := w.g.capturedPlan(variable)
 		if len(pl.ID) > maxTypeID {
-			return w.refuse("a function with the captured variable %s, whose type has more than %d bytes of text", c.Name, maxTypeID)
+			return w.refuse("a function with the captured variable %s, whose type has more than %d bytes of text", variable.Name, maxTypeID)
 		}
 		w.uint(uint64(w.dynamic.Add(pl)))
-		if err := w.value(pl, c.Value.Addr().UnsafePointer(), depth+1); err != nil {
-			return prependPath(err, "{"+c.Name+"}")
+		if err := w.value(pl, variable.Value.Addr().UnsafePointer(), depth+1); err != nil {
+			return prependPath(err, "{"+variable.Name+"}")
 		}
 	}
 	return nil
 }
 
 func (d *decoder) function(pl *Plan, p unsafe.Pointer, depth int) {
-	switch d.Byte() {
-	case TagNil:
+	tag := d.Byte()
+	if tag == TagNil {
 		return
-	case tagFunc:
-	default:
+	}
+	if tag != tagFunc {
 		d.Fail("unknown kind of function")
 	}
-	e, ok := d.codec.Engine.(FuncEngine)
+	engine, ok := d.codec.Engine.(FuncEngine)
 	if !ok {
 		d.Fail("a function, which only an engine can restore")
 	}
@@ -147,37 +154,37 @@ func (d *decoder) function(pl *Plan, p unsafe.Pointer, depth int) {
 	n := d.Count(1)
 	captured := make([]reflect.Value, 0, min(n, d.Remaining()))
 	for range n {
-		i := d.Int()
-		if i >= len(d.plans) || d.plans[i].Kind == Refused {
+		typ := d.Int()
+		if typ >= len(d.plans) || d.plans[typ].Kind == Refused {
 			d.Fail("a function with a captured variable of unknown type")
 		}
-		v := reflect.New(d.plans[i].Type).Elem()
-		d.value(d.plans[i], v.Addr().UnsafePointer(), depth+1)
+		v := reflect.New(d.plans[typ].Type).Elem()
+		d.value(d.plans[typ], v.Addr().UnsafePointer(), depth+1)
 		captured = append(captured, v)
 	}
-	word, err := e.MakeFunc(pl.Type, name, captured)
+	funcValue, err := engine.MakeFunc(pl.Type, name, captured)
 	if err != nil {
 		d.Fail("function %s: %v", name, err)
 	}
-	*(*unsafe.Pointer)(p) = word
+	*(*unsafe.Pointer)(p) = funcValue
 }
 
 // SkipFunc skips a function value and returns its name, or "" for nil.
-func (v *UnitReader) SkipFunc(depth int) string {
-	switch v.Byte() {
-	case TagNil:
+func (u *UnitReader) SkipFunc(depth int) string {
+	tag := u.Byte()
+	if tag == TagNil {
 		return ""
-	case tagFunc:
-	default:
-		v.Fail("unknown kind of function")
 	}
-	name := v.Text()
-	for range v.Count(1) {
-		t := v.Int()
-		if t >= len(v.Descs) {
-			v.Fail("a function with a captured variable of unknown type")
+	if tag != tagFunc {
+		u.Fail("unknown kind of function")
+	}
+	name := u.Text()
+	for range u.Count(1) {
+		typ := u.Int()
+		if typ >= len(u.Descs) {
+			u.Fail("a function with a captured variable of unknown type")
 		}
-		v.Skip(t, depth+1)
+		u.Skip(typ, depth+1)
 	}
 	return name
 }
@@ -186,42 +193,42 @@ func (v *UnitReader) SkipFunc(depth int) string {
 // functions, interfaces with methods, or private or embedded fields. It returns nil for other
 // types. If the engine lacks the type, fromEngine takes it from a type that contains it.
 func (m *typeMaker) fromEngine(i int) *Plan {
-	e, ok := m.d.codec.Engine.(FuncEngine)
+	engine, ok := m.dec.codec.Engine.(FuncEngine)
 	if !ok || !m.needsEngine(i, 0) {
 		return nil
 	}
 	var b strings.Builder
 	m.writeID(&b, i, 0)
-	t, rt, err := e.TypeOf(b.String())
+	t, rt, err := engine.TypeOf(b.String())
 	if err != nil {
-		if pl := m.part(i); pl != nil {
+		if pl := m.findAsComponent(i); pl != nil {
 			return pl
 		}
-		m.d.Fail("type %s: %v", b.String(), err)
+		m.dec.Fail("type %s: %v", b.String(), err)
 	}
 	return ExtendedPlanOf(t, rt)
 }
 
 // needsEngine reports whether this process cannot build an unnamed type by reflection.
 func (m *typeMaker) needsEngine(i, depth int) bool {
-	if i < m.base || i >= m.base+len(m.descs) { // a static type, or no type at all
+	if i < m.first || i >= m.first+len(m.descs) { // a static type, or no type at all
 		return false
 	}
 	if depth > MaxTypeDepth {
-		m.d.Fail("a type that mentions itself")
+		m.dec.Fail("a type that mentions itself")
 	}
-	d := &m.descs[i-m.base]
+	desc := &m.descs[i-m.first]
 	switch {
-	case d.Name != "":
+	case desc.Name != "":
 		return false
-	case d.Kind == Function, d.Kind == Chan, d.Kind == Interface && d.Text != "any":
+	case desc.Kind == Function, desc.Kind == Chan, desc.Kind == Interface && desc.Text != "any":
 		return true
-	case d.Kind == Map:
-		return m.needsEngine(d.Key, depth+1) || m.needsEngine(d.Elem, depth+1)
-	case d.Kind == Slice, d.Kind == Pointer, d.Kind == Array:
-		return m.needsEngine(d.Elem, depth+1)
-	case d.Kind == Struct:
-		for _, f := range d.Fields {
+	case desc.Kind == Map:
+		return m.needsEngine(desc.Key, depth+1) || m.needsEngine(desc.Elem, depth+1)
+	case desc.Kind == Slice, desc.Kind == Pointer, desc.Kind == Array:
+		return m.needsEngine(desc.Elem, depth+1)
+	case desc.Kind == Struct:
+		for _, f := range desc.Fields {
 			if f.Embedded || !token.IsExported(f.Name) || m.needsEngine(f.Type, depth+1) {
 				return true
 			}
@@ -230,40 +237,41 @@ func (m *typeMaker) needsEngine(i, depth int) bool {
 	return false
 }
 
-// writeID writes the type with the same text as typeID.
+// writeID writes the id of type i, which is the text that typeID returns for its static type.
 func (m *typeMaker) writeID(b *strings.Builder, i, depth int) {
-	if i >= m.base+len(m.descs) || depth > MaxTypeDepth || b.Len() > maxTypeID {
-		m.d.Fail("a type that is too large")
+	if i >= m.first+len(m.descs) || depth > MaxTypeDepth || b.Len() > maxTypeID {
+		m.dec.Fail("a type that is too large")
 	}
-	if i < m.base {
-		b.WriteString(m.d.plans[i].ID)
+	if i < m.first {
+		b.WriteString(m.dec.plans[i].ID)
 		return
 	}
-	d := &m.descs[i-m.base]
-	p := Plan{Kind: d.Kind, Len: d.Len}
-	of := func(i int) *Plan {
+	desc := &m.descs[i-m.first]
+	// UnnamedID reads only the ids of the components, so their plans need nothing else.
+	pl := Plan{Kind: desc.Kind, Len: desc.Len}
+	componentPlan := func(i int) *Plan {
 		var sub strings.Builder
 		m.writeID(&sub, i, depth+1)
 		return &Plan{ID: sub.String()}
 	}
 	switch {
-	case d.Name != "" && d.Pkg != "":
-		b.WriteString(d.Pkg + "." + d.Name)
+	case desc.Name != "" && desc.Pkg != "":
+		b.WriteString(desc.Pkg + "." + desc.Name)
 		return
-	case d.Name != "":
-		b.WriteString(d.Name)
+	case desc.Name != "":
+		b.WriteString(desc.Name)
 		return
-	case d.Text != "":
-		b.WriteString(d.Text)
+	case desc.Text != "":
+		b.WriteString(desc.Text)
 		return
-	case d.Kind == Map:
-		p.Key, p.Elem = of(d.Key), of(d.Elem)
-	case d.Kind == Slice, d.Kind == Pointer, d.Kind == Array:
-		p.Elem = of(d.Elem)
-	case d.Kind == Struct:
-		for _, f := range d.Fields {
-			p.Fields = append(p.Fields, Field{Name: f.Name, Tag: f.Tag, Embedded: f.Embedded, Plan: of(f.Type)})
+	case desc.Kind == Map:
+		pl.Key, pl.Elem = componentPlan(desc.Key), componentPlan(desc.Elem)
+	case desc.Kind == Slice, desc.Kind == Pointer, desc.Kind == Array:
+		pl.Elem = componentPlan(desc.Elem)
+	case desc.Kind == Struct:
+		for _, f := range desc.Fields {
+			pl.Fields = append(pl.Fields, Field{Name: f.Name, Tag: f.Tag, Embedded: f.Embedded, Plan: componentPlan(f.Type)})
 		}
 	}
-	b.WriteString(UnnamedID(&p))
+	b.WriteString(UnnamedID(&pl))
 }

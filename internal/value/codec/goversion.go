@@ -14,14 +14,17 @@ import (
 )
 
 // Encoded values describe the types of the standard library as Go 1.26 declares them, whichever Go
-// version built the process.
+// version built the process. This file hides the differences of later versions in names and fields,
+// and checks that the private fields of stored types are still the same.
 
 // jsonTypeNames has the stored names of the types that belong to encoding/json in Go 1.26, but to
 // other packages in Go 1.27 or in cells.
 var jsonTypeNames = map[reflect.Type]string{
-	reflect.TypeFor[json.RawMessage](): "RawMessage", reflect.TypeFor[celljson.RawMessage](): "RawMessage",
-	reflect.TypeFor[json.Marshaler](): "Marshaler", reflect.TypeFor[json.Unmarshaler](): "Unmarshaler",
-	reflect.TypeFor[celljson.Encoder](): "Encoder",
+	reflect.TypeFor[json.RawMessage]():     "RawMessage",
+	reflect.TypeFor[celljson.RawMessage](): "RawMessage",
+	reflect.TypeFor[json.Marshaler]():      "Marshaler",
+	reflect.TypeFor[json.Unmarshaler]():    "Unmarshaler",
+	reflect.TypeFor[celljson.Encoder]():    "Encoder",
 }
 
 // module is the path of farm's module, which "make module-path" changes.
@@ -66,10 +69,11 @@ func hasUnstoredCause(rt reflect.Type, p unsafe.Pointer) bool {
 func StoredFields(rt reflect.Type) []reflect.StructField {
 	fields := make([]reflect.StructField, 0, rt.NumField())
 	for f := range rt.Fields() {
-		if isCause := rt == unmarshalTypeError && f.Name == causeField; isCause || IsMessageState(f) {
+		isCause := rt == unmarshalTypeError && f.Name == causeField
+		if isCause || IsMessageState(f) {
 			continue
 		}
-		f.Tag = reflect.StructTag(celljson.DeclaredTag(f.Tag))
+		f.Tag = reflect.StructTag(celljson.DeclaredTag(f.Tag)) // as in the source, not as an engine has changed it
 		fields = append(fields, f)
 	}
 	return fields
@@ -103,8 +107,9 @@ func layoutText(rt reflect.Type) string {
 	return rt.Kind().String()
 }
 
-// privateLayouts lists fieldwiseTypes and extendedTypes as namespaces store them. A line must never
-// change. The variable is no constant, so that a test can replace it with the linker.
+// privateLayouts lists the standard types whose private fields are stored (fieldwiseTypes and
+// extendedTypes), each with its id and its layoutText. A line must never change. The variable is no
+// constant, so that a test can replace it with the linker.
 var privateLayouts = `bufio.Reader {buf []uint8; rd io.Reader; r int; w int; err error; lastByte int; lastRuneSize int}
 bufio.Scanner {r io.Reader; split bufio.SplitFunc; maxTokenSize int; token []uint8; buf []uint8; start int; end int; err error; empties int; scanCalled bool; done bool}
 bufio.Writer {err error; buf []uint8; n int; wr io.Writer}

@@ -11,27 +11,42 @@ import (
 	"unsafe"
 )
 
+// Before anything is written, a Graph walks all values that the roots lead to. Each root, target of
+// a pointer, array behind a slice and map becomes a region (see region.go). A value that cannot be
+// stored ends the walk with a refusal. The last functions of this file turn that into an error with
+// the path from the variable to the value.
+//
+// The walk reads memory directly: p is the address of a value, and the plan pl describes its type.
+
 // Graph finds the memory that the roots refer to, and the roots that share memory.
 type Graph struct {
-	engine Engine
-	host   Host
-	clip   bool // treat the capacity of each slice as its length
-	lim    Limits
-	// For each root: whether it may use extendedTypes, the standard types that release 0.1 refuses.
-	extended        []bool
+	engine          Engine
+	host            Host
+	lim             Limits
+	clipSlices      bool              // treat the capacity of each slice as its length
 	allowUnfindable bool              // interfaces may hold types that a decoder cannot find
 	adapt           func(*Plan) *Plan // changes the type of a value in an interface; can be nil
-	roots           []*region
-	names           []string
-	byKey           regionSet // all regions except roots
-	memory          []located // all regions except maps; mergeRegions sets their addresses
-	maps            []*region
-	work            []walkItem  // a stack of the elements that must still be walked
-	groups          Groups      // of the roots that share memory
-	nodes           int         // number of visited values, for Limits.MaxNodes
-	current         *region     // region that is being walked
-	known           ObjectIndex // if set, the walk stops at its objects, and a writer uses their numbers
-	found           region      // the memory that knownRegion reuses for its results
+
+	// By the index of the root.
+	roots    []*region
+	names    []string
+	extended []bool // the root may use extendedTypes, the standard types that release 0.1 refuses
+
+	// The results of the walk.
+	byKey  regionSet // all regions except roots
+	memory []located // all regions except maps; mergeRegions sets their addresses
+	maps   []*region
+	groups Groups // of the roots that share memory
+
+	// The state of the walk.
+	stack   []walkItem // the elements that must still be walked
+	nodes   int        // number of visited values, for Limits.MaxNodes
+	current *region    // region that is being walked or written
+
+	// Only a PartWriter sets index, which has the objects that the unit already contains. The walk
+	// stops at these objects, and the writer uses their numbers.
+	index         ObjectIndex
+	scratchRegion region // the memory that indexedRegion reuses for its results
 }
 
 // walkItem is a range of elements of a region that must still be walked. The range counts from
@@ -44,12 +59,15 @@ type walkItem struct {
 // newGraph returns a graph of the roots. extended marks the roots whose types may include
 // extendedTypes.
 func newGraph(c Codec, roots []Root, extended []bool) *Graph {
-	g := &Graph{engine: c.Engine, host: c.Host, clip: c.ClipSlices, extended: extended, lim: WithDefaults(c.Limits), groups: NewGroups(len(roots))}
-	for i := range roots {
-		r := &region{addr: roots[i].Value.Addr().UnsafePointer(), plan: planOfStatic(roots[i].Type, roots[i].Value.Type(), extended[i]), count: 1,
-			isRoot: true, owner: int32(i), id: -1}
-		g.roots = append(g.roots, r)
-		g.names = append(g.names, roots[i].Name)
+	g := &Graph{
+		engine: c.Engine, host: c.Host, lim: WithDefaults(c.Limits), clipSlices: c.ClipSlices,
+		extended: extended, groups: NewGroups(len(roots)),
+	}
+	for i, root := range roots {
+		addr := root.Value.Addr().UnsafePointer()
+		pl := planOfStatic(root.Type, root.Value.Type(), extended[i])
+		g.roots = append(g.roots, &region{addr: addr, plan: pl, count: 1, isRoot: true, owner: int32(i), id: unnumbered})
+		g.names = append(g.names, root.Name)
 	}
 	return g
 }
@@ -57,7 +75,7 @@ func newGraph(c Codec, roots []Root, extended []bool) *Graph {
 // sliceAt returns the slice at p as it is encoded.
 func (g *Graph) sliceAt(p unsafe.Pointer) sliceLayout {
 	s := *(*sliceLayout)(p)
-	if g.clip {
+	if g.clipSlices {
 		s.cap = s.len
 	}
 	return s
@@ -72,35 +90,35 @@ func (g *Graph) plan(t types.Type, rt reflect.Type) *Plan {
 // memory.
 func (g *Graph) walk() error {
 	for _, r := range g.roots {
-		g.work = append(g.work[:0], walkItem{r, 0, 1}) // a root has one element
-		for len(g.work) > 0 {
-			t := g.work[len(g.work)-1]
-			g.work = g.work[:len(g.work)-1]
-			if err := g.walkRegion(t); err != nil {
-				return g.explain(err)
+		g.stack = append(g.stack[:0], walkItem{region: r, from: 0, to: 1}) // a root has one element
+		for len(g.stack) > 0 {
+			item := g.stack[len(g.stack)-1]
+			g.stack = g.stack[:len(g.stack)-1]
+			if err := g.walkRegion(item); err != nil {
+				return g.toUserError(err)
 			}
 		}
 		if r.plan.Size > 0 {
 			g.memory = append(g.memory, located{region: r})
 		}
 	}
-	return g.explain(g.mergeRegions())
+	return g.toUserError(g.mergeRegions())
 }
 
 // walkRegion finds the references in a range of elements.
-func (g *Graph) walkRegion(t walkItem) error {
-	g.current = t.region
-	if t.region.form == FormMap {
-		return g.walkMap(t.region)
+func (g *Graph) walkRegion(item walkItem) error {
+	g.current = item.region
+	if item.region.form == FormMap {
+		return g.walkMap(item.region)
 	}
-	if !t.region.plan.HasRefs {
+	if !item.region.plan.HasRefs {
 		return nil
 	}
-	for i := t.from; i < t.to; i++ {
-		e := t.region.count - 1 - i
-		err := g.walkValue(t.region.plan, unsafe.Add(t.region.addr, uintptr(e)*t.region.plan.Size), 0)
-		if err != nil && t.region.form == FormArray {
-			err = prependPath(err, "["+strconv.Itoa(e)+"]")
+	for i := item.from; i < item.to; i++ {
+		index := item.region.count - 1 - i // the range counts from the end
+		err := g.walkValue(item.region.plan, unsafe.Add(item.region.addr, uintptr(index)*item.region.plan.Size), 0)
+		if err != nil && item.region.form == FormArray {
+			err = prependPath(err, "["+strconv.Itoa(index)+"]")
 		}
 		if err != nil {
 			return err
@@ -136,10 +154,10 @@ func (g *Graph) refuse(format string, args ...any) error {
 func (g *Graph) countNode(depth int) error {
 	g.nodes++
 	if g.nodes > g.lim.MaxNodes {
-		return &LimitError{"MaxNodes", g.lim.MaxNodes, g.nodes}
+		return &LimitError{What: "MaxNodes", Limit: g.lim.MaxNodes, Got: g.nodes}
 	}
 	if depth > g.lim.MaxDepth {
-		return &LimitError{"MaxDepth", g.lim.MaxDepth, depth}
+		return &LimitError{What: "MaxDepth", Limit: g.lim.MaxDepth, Got: depth}
 	}
 	return nil
 }
@@ -150,8 +168,8 @@ func (g *Graph) walkValue(pl *Plan, p unsafe.Pointer, depth int) error {
 		return nil
 	}
 	if pl.Kind == Struct || pl.Kind == Array {
-		// Undo the count below: only values with bytes of their own count, so that a unit reaches
-		// MaxBytes before MaxNodes.
+		// Cancel the increment of countNode, which must still check the depth. Only values with
+		// bytes of their own count, so that a unit reaches MaxBytes before MaxNodes.
 		g.nodes--
 	}
 	if err := g.countNode(depth); err != nil {
@@ -224,43 +242,47 @@ type sliceLayout struct {
 	len, cap int
 }
 
-func (g *Graph) walkPointer(pl *Plan, q unsafe.Pointer) error {
-	if q == nil || pl.Elem.Size == 0 || g.pointerName(pl, q) != "" {
+// walkPointer adds the region that a pointer leads to, unless the pointer is stored without an
+// object. pl is the type of the pointer.
+func (g *Graph) walkPointer(pl *Plan, target unsafe.Pointer) error {
+	if target == nil || pl.Elem.Size == 0 || g.pointerName(pl, target) != "" {
 		return nil
 	}
 	if pl.Elem.Kind == Refused {
 		return g.refuse("%s", "a pointer to "+pl.Elem.Reason)
 	}
-	k := keyOf(q, pl.Elem, 0)
-	if r := g.byKey.find(k); r != nil {
+	key := keyOf(target, pl.Elem, noSlice)
+	if r := g.byKey.find(key); r != nil {
 		g.groups.Join(r.owner, g.current.owner)
 		return nil
 	}
 	if program, ok := g.engine.(ProgramEngine); ok {
-		if reason := program.CheckPointer(g.names[g.current.owner], pl.Elem, q); reason != "" {
+		if reason := program.CheckPointer(g.names[g.current.owner], pl.Elem, target); reason != "" {
 			return g.refuse("%s", reason)
 		}
 	}
-	if !g.isKnown(q, pl.Elem.Size) {
-		g.addRegion(k, &region{addr: q, plan: pl.Elem, count: 1})
+	if !g.isIndexed(target, pl.Elem.Size) {
+		g.addRegion(key, &region{addr: target, plan: pl.Elem, count: 1})
 	}
 	return nil
 }
 
 // addRegion adds a new region, which must then be walked.
-func (g *Graph) addRegion(k regionKey, r *region) {
-	r.owner, r.parent, r.id = g.current.owner, g.current, -1
-	g.byKey.add(k, r)
+func (g *Graph) addRegion(key regionKey, r *region) {
+	r.owner = g.current.owner
+	r.parent = g.current
+	r.id = unnumbered
+	g.byKey.add(key, r)
 	if r.form == FormMap {
 		g.maps = append(g.maps, r)
 	} else {
 		g.memory = append(growIfFull(g.memory), located{region: r})
 	}
-	// PartWriter.Walk counts each new object when it takes the object from g.work, so it also needs
-	// the objects without references there.
-	isCounted := g.known != nil
-	if r.plan.HasRefs || isCounted {
-		g.work = append(growIfFull(g.work), walkItem{r, 0, r.count})
+	// A region without references needs no walk. But PartWriter.Walk shows each new object to its
+	// caller when it takes the object from the stack, so it needs all of them there.
+	inPartWriter := g.index != nil
+	if r.plan.HasRefs || inPartWriter {
+		g.stack = append(growIfFull(g.stack), walkItem{region: r, from: 0, to: r.count})
 	}
 }
 
@@ -269,44 +291,46 @@ func (g *Graph) addRegion(k regionKey, r *region) {
 // region grows and only its new elements are walked. This keeps the time linear for many slices
 // of one array.
 func (g *Graph) addArray(p unsafe.Pointer, elem *Plan, n int) error {
-	if max := g.lim.MaxBytes; elem.MinSize > 0 && n > max/elem.MinSize {
-		return &LimitError{"MaxBytes", max, n * elem.MinSize}
+	if limit := g.lim.MaxBytes; elem.MinSize > 0 && n > limit/elem.MinSize {
+		return &LimitError{What: "MaxBytes", Limit: limit, Got: n * elem.MinSize}
 	}
-	if g.isKnown(p, uintptr(n)*elem.Size) {
+	if g.isIndexed(p, uintptr(n)*elem.Size) {
 		return nil
 	}
-	k := keyOf(p, elem, n)
-	r := g.byKey.find(k)
+	key := keyOf(p, elem, n)
+	r := g.byKey.find(key)
 	if r == nil {
-		g.addRegion(k, &region{addr: p, plan: elem, form: FormArray, count: n})
+		g.addRegion(key, &region{addr: p, plan: elem, form: FormArray, count: n})
 		return nil
 	}
 	g.groups.Join(r.owner, g.current.owner)
 	if n > r.count {
-		g.work = append(g.work, walkItem{r, r.count, n})
+		g.stack = append(g.stack, walkItem{region: r, from: r.count, to: n})
 		r.addr, r.count = p, n
 	}
 	return nil
 }
 
+// addMap adds the map at address m, unless the graph has it.
 func (g *Graph) addMap(m unsafe.Pointer, pl *Plan) {
-	k := keyOfMap(m)
-	if r := g.byKey.find(k); r != nil {
+	key := keyOfMap(m)
+	if r := g.byKey.find(key); r != nil {
 		g.groups.Join(r.owner, g.current.owner)
 		return
 	}
-	if !g.isKnown(m, 1) { // a map occupies one byte in the index
-		g.addRegion(k, &region{addr: m, plan: pl, form: FormMap, count: 1})
+	if !g.isIndexed(m, 1) { // Object.Size gives a map one byte
+		g.addRegion(key, &region{addr: m, plan: pl, form: FormMap, count: 1})
 	}
 }
 
 // mapAt returns the region of the map at address m, or nil.
 func (g *Graph) mapAt(m unsafe.Pointer, pl *Plan) *region {
 	found := g.byKey.find(keyOfMap(m))
-	if g.known == nil {
+	if g.index == nil {
 		return found
 	}
-	if r := cmp.Or(found, g.knownRegion(m)); r != nil && sameType(r.plan, pl) {
+	// In a PartWriter, the map can also be an object that the unit already has.
+	if r := cmp.Or(found, g.indexedRegion(m)); r != nil && sameType(r.plan, pl) {
 		return r
 	}
 	return nil
@@ -322,42 +346,44 @@ func (g *Graph) maxEntries(pl *Plan) int {
 	return g.lim.MaxBytes / (pl.Key.MinSize + pl.Elem.MinSize + 1)
 }
 
+// walkMap finds the references in the keys and elements of a map, and refuses keys with a NaN.
 func (g *Graph) walkMap(r *region) error {
 	m := MapValue(r.plan, r.addr)
-	kp, ep := r.plan.Key, r.plan.Elem
+	keyPlan, elemPlan := r.plan.Key, r.plan.Elem
 	if n := m.Len(); n > g.maxEntries(r.plan) {
-		return &LimitError{"MaxBytes", g.lim.MaxBytes, n * (kp.MinSize + ep.MinSize)}
+		return &LimitError{What: "MaxBytes", Limit: g.lim.MaxBytes, Got: n * (keyPlan.MinSize + elemPlan.MinSize)}
 	}
-	checksNaN := kp.HasRefs || mayBeNaN(kp)
-	if !checksNaN && !ep.HasRefs {
+	checksNaN := keyPlan.HasRefs || mayBeNaN(keyPlan)
+	if !checksNaN && !elemPlan.HasRefs {
 		return nil
 	}
-	key, elem := reflect.New(kp.Type).Elem(), reflect.New(ep.Type).Elem()
+	key, elem := reflect.New(keyPlan.Type).Elem(), reflect.New(elemPlan.Type).Elem()
 	for it := m.MapRange(); it.Next(); {
 		key.SetIterKey(it)
 		// Only a key with a NaN differs from itself.
 		if checksNaN && key.Interface() != key.Interface() {
 			return g.refuse("a map with a NaN key")
 		}
-		if err := g.walkKey(r, kp, key); err != nil {
+		if err := g.walkKey(r, keyPlan, key); err != nil {
 			return prependPath(err, "[key]")
 		}
 		elem.SetIterValue(it)
-		if err := g.walkValue(ep, elem.Addr().UnsafePointer(), 1); err != nil {
+		if err := g.walkValue(elemPlan, elem.Addr().UnsafePointer(), entryDepth); err != nil {
 			return prependPath(err, "["+keyText(key)+"]")
 		}
 	}
 	return nil
 }
 
-func (g *Graph) walkKey(r *region, kp *Plan, key reflect.Value) error {
+// walkKey walks a key of the map r, and records in r whether the key refers to memory.
+func (g *Graph) walkKey(r *region, keyPlan *Plan, key reflect.Value) error {
 	p := key.Addr().UnsafePointer()
-	held, err := g.holdsReference(kp, p)
+	hasRef, err := g.holdsReference(keyPlan, p)
 	if err != nil {
 		return err
 	}
-	r.keyRefs = r.keyRefs || held
-	return g.walkValue(kp, p, 1)
+	r.hasRefKeys = r.hasRefKeys || hasRef
+	return g.walkValue(keyPlan, p, entryDepth)
 }
 
 // mayBeNaN reports whether a key type has values that differ from themselves.
@@ -385,7 +411,7 @@ func keyText(k reflect.Value) string {
 	switch {
 	case k.Kind() == reflect.String:
 		s = strconv.Quote(k.String())
-	case k.Kind() <= reflect.Complex128:
+	case k.Kind() <= reflect.Complex128: // a bool or a number
 		s = fmt.Sprint(k)
 	}
 	if len(s) > MaxKeyText {
@@ -402,24 +428,24 @@ func (g *Graph) holdsReference(pl *Plan, p unsafe.Pointer) (bool, error) {
 	}
 	switch pl.Kind {
 	case Pointer:
-		q := *(*unsafe.Pointer)(p)
-		return q != nil && pl.Elem.Size > 0 && g.pointerName(pl, q) == "", nil
+		target := *(*unsafe.Pointer)(p)
+		return target != nil && pl.Elem.Size > 0 && g.pointerName(pl, target) == "", nil
 	case Interface:
-		h, err := g.interfaceContent(pl, p)
-		if h.plan == nil || err != nil {
+		held, err := g.interfaceContent(pl, p)
+		if held.plan == nil || err != nil {
 			return false, err
 		}
-		return g.holdsReference(h.plan, h.addr)
+		return g.holdsReference(held.plan, held.addr)
 	case Array:
 		for i := range pl.Len {
-			if held, err := g.holdsReference(pl.Elem, unsafe.Add(p, uintptr(i)*pl.Elem.Size)); held || err != nil {
-				return held, err
+			if hasRef, err := g.holdsReference(pl.Elem, unsafe.Add(p, uintptr(i)*pl.Elem.Size)); hasRef || err != nil {
+				return hasRef, err
 			}
 		}
 	case Struct:
 		for _, f := range pl.Fields {
-			if held, err := g.holdsReference(f.Plan, unsafe.Add(p, f.Offset)); held || err != nil {
-				return held, err
+			if hasRef, err := g.holdsReference(f.Plan, unsafe.Add(p, f.Offset)); hasRef || err != nil {
+				return hasRef, err
 			}
 		}
 	}
@@ -427,12 +453,12 @@ func (g *Graph) holdsReference(pl *Plan, p unsafe.Pointer) (bool, error) {
 }
 
 func (g *Graph) walkInterface(pl *Plan, p unsafe.Pointer, depth int) error {
-	h, err := g.interfaceContent(pl, p)
-	if h.plan == nil || err != nil {
+	held, err := g.interfaceContent(pl, p)
+	if held.plan == nil || err != nil {
 		return err
 	}
-	if err := g.walkValue(h.plan, h.addr, depth+1); err != nil {
-		return prependPath(err, ".("+ShortID(h.plan)+")")
+	if err := g.walkValue(held.plan, held.addr, depth+1); err != nil {
+		return prependPath(err, ".("+ShortID(held.plan)+")")
 	}
 	return nil
 }
@@ -458,91 +484,107 @@ func (g *Graph) interfaceContent(pl *Plan, p unsafe.Pointer) (content, error) {
 			return content{}, nil
 		}
 	}
-	if pl.Type == reflectType {
-		v = nilPointerTo(v) // a reflect.Type that denotes T is stored as a nil *T
+	// A reflect.Type that denotes T is stored as a sample: a struct whose only field is a nil *T.
+	isReflectType := pl.Type == reflectType
+	if isReflectType {
+		v = nilPointerTo(v)
 	}
-	var h content
+	var held content
 	if g.engine != nil {
-		t, inner, err := g.engine.Unbox(pl.Static, v)
+		static, inner, err := g.engine.Unbox(pl.Static, v)
 		if err != nil {
 			return content{}, g.refuse("%s", err.Error())
 		}
 		if !inner.IsValid() {
 			return content{}, nil
 		}
-		if t != nil {
+		if static != nil { // the engine knows the type
 			yaegi, onYaegi := g.engine.(*Boxer)
-			h = content{plan: g.plan(t, inner.Type()), boxed: !onYaegi || !yaegi.isUnboxed(v)}
+			held.plan = g.plan(static, inner.Type())
+			held.boxed = !onYaegi || !yaegi.isUnboxed(v)
 		}
 		v = inner
 	}
-	if h.plan == nil {
-		h.plan = PlanOfReflect(v.Type())
-		if g.adapt != nil {
-			h.plan = g.adapt(h.plan)
-		}
-		switch h.plan.Kind {
-		case Function:
-			return content{}, g.refuse("a func value")
-		case Chan:
-			return content{}, g.refuse("a channel")
-		case UnsafePointer:
-			return content{}, g.refuse("an unsafe.Pointer")
-		}
-		if lost := h.plan.Unfindable(); lost != "" && !g.allowUnfindable && h.plan.Kind != Refused {
-			return content{}, g.refuse("an interface with a value of type %s, which farm cannot restore", lost)
+	if held.plan == nil {
+		var err error
+		held.plan, err = g.planOfGoValue(v)
+		if err != nil {
+			return content{}, err
 		}
 	}
-	if len(h.plan.ID) > maxTypeID {
+	if len(held.plan.ID) > maxTypeID {
 		return content{}, g.refuse("an interface with a value whose type has more than %d bytes of text", maxTypeID)
 	}
-	if h.plan.Kind == Refused {
-		return content{}, g.refuse("%s", h.plan.Reason)
+	if held.plan.Kind == Refused {
+		return content{}, g.refuse("%s", held.plan.Reason)
 	}
-	c := reflect.New(v.Type())
-	c.Elem().Set(v)
-	h.addr = c.UnsafePointer()
-	if pl.Type == reflectType {
-		// A reflect.Type is stored as a sample of the type that it denotes.
-		h.plan, h.boxed = samplePlan(h.plan), false
+	copied := reflect.New(v.Type()) // the value in an interface has no address
+	copied.Elem().Set(v)
+	held.addr = copied.UnsafePointer()
+	if isReflectType {
+		held.plan = samplePlan(held.plan) // the sample has the same memory as its only field
+		held.boxed = false
 	}
-	return h, nil
+	return held, nil
 }
 
-// explain turns a refusal into an UnserializableError with the variable's name and the path.
-func (g *Graph) explain(err error) error {
-	e, ok := errors.AsType[*refusal](err)
+// planOfGoValue returns the plan of a value in an interface whose type no engine knows. It refuses
+// the types that a decoder could not restore.
+func (g *Graph) planOfGoValue(v reflect.Value) (*Plan, error) {
+	pl := PlanOfReflect(v.Type())
+	if g.adapt != nil {
+		pl = g.adapt(pl)
+	}
+	switch pl.Kind {
+	case Function:
+		return nil, g.refuse("a func value")
+	case Chan:
+		return nil, g.refuse("a channel")
+	case UnsafePointer:
+		return nil, g.refuse("an unsafe.Pointer")
+	}
+	if id := pl.Unfindable(); id != "" && !g.allowUnfindable && pl.Kind != Refused {
+		return nil, g.refuse("an interface with a value of type %s, which farm cannot restore", id)
+	}
+	return pl, nil
+}
+
+// toUserError turns a refusal into an UnserializableError with the variable's name and the path. It
+// returns other errors and nil unchanged.
+func (g *Graph) toUserError(err error) error {
+	refused, ok := errors.AsType[*refusal](err)
 	if !ok {
 		return err
 	}
-	path := e.path
-	r := e.where
+	path := refused.path
+	r := refused.where
 	for ; r.parent != nil; r = r.parent {
 		step, _ := g.pathTo(r.parent, r)
 		path = step + path
 	}
-	return &UnserializableError{Variable: g.names[r.owner], Path: path, Reason: e.reason, Remedy: e.remedy}
+	return &UnserializableError{Variable: g.names[r.owner], Path: path, Reason: refused.reason, Remedy: refused.remedy}
 }
 
-// pathTo returns the path from region "in" to a reference to region "to".
-func (g *Graph) pathTo(in, to *region) (string, bool) {
-	g.current = in
-	if in.form == FormMap {
-		for it := MapValue(in.plan, in.addr).MapRange(); it.Next(); {
-			elem := reflect.New(in.plan.Elem.Type).Elem()
+// pathTo returns the path inside the first region to a reference to the second one, and reports
+// whether it has found such a reference.
+func (g *Graph) pathTo(from, to *region) (string, bool) {
+	g.current = from
+	if from.form == FormMap {
+		for it := MapValue(from.plan, from.addr).MapRange(); it.Next(); {
+			elem := reflect.New(from.plan.Elem.Type).Elem()
 			elem.SetIterValue(it)
-			if s, ok := g.pathInValue(in.plan.Elem, elem.Addr().UnsafePointer(), to); ok {
-				return "[" + keyText(it.Key()) + "]" + s, true
+			if path, ok := g.pathInValue(from.plan.Elem, elem.Addr().UnsafePointer(), to); ok {
+				return "[" + keyText(it.Key()) + "]" + path, true
 			}
 		}
-		return "[key]", false
+		return "[key]", false // no element has the reference, so a key must have it
 	}
-	for i := range in.count {
-		if s, ok := g.pathInValue(in.plan, unsafe.Add(in.addr, uintptr(i)*in.plan.Size), to); ok {
-			if in.form == FormArray {
-				s = "[" + strconv.Itoa(i) + "]" + s
+	for i := range from.count {
+		if path, ok := g.pathInValue(from.plan, unsafe.Add(from.addr, uintptr(i)*from.plan.Size), to); ok {
+			if from.form == FormArray {
+				path = "[" + strconv.Itoa(i) + "]" + path
 			}
-			return s, true
+			return path, true
 		}
 	}
 	return "", false
@@ -555,28 +597,28 @@ func (g *Graph) pathInValue(pl *Plan, p unsafe.Pointer, to *region) (string, boo
 	}
 	switch pl.Kind {
 	case Pointer, Map, Slice:
-		q := *(*unsafe.Pointer)(p)
+		target := *(*unsafe.Pointer)(p)
 		if to.form == FormMap || pl.Kind == Map {
-			return "", q == to.addr
+			return "", target == to.addr
 		}
-		return "", to.contains(q)
+		return "", to.contains(target)
 	case Interface:
-		if h, err := g.interfaceContent(pl, p); h.plan != nil && err == nil {
-			s, ok := g.pathInValue(h.plan, h.addr, to)
-			return ".(" + ShortID(h.plan) + ")" + s, ok
+		if held, err := g.interfaceContent(pl, p); held.plan != nil && err == nil {
+			path, ok := g.pathInValue(held.plan, held.addr, to)
+			return ".(" + ShortID(held.plan) + ")" + path, ok
 		}
 	case Function:
 		return g.pathInFunc(p, to)
 	case Struct:
 		for _, f := range pl.Fields {
-			if s, ok := g.pathInValue(f.Plan, unsafe.Add(p, f.Offset), to); ok {
-				return "." + f.Name + s, true
+			if path, ok := g.pathInValue(f.Plan, unsafe.Add(p, f.Offset), to); ok {
+				return "." + f.Name + path, true
 			}
 		}
 	case Array:
 		for i := range pl.Len {
-			if s, ok := g.pathInValue(pl.Elem, unsafe.Add(p, uintptr(i)*pl.Elem.Size), to); ok {
-				return "[" + strconv.Itoa(i) + "]" + s, true
+			if path, ok := g.pathInValue(pl.Elem, unsafe.Add(p, uintptr(i)*pl.Elem.Size), to); ok {
+				return "[" + strconv.Itoa(i) + "]" + path, true
 			}
 		}
 	}

@@ -15,7 +15,7 @@ import (
 // calls of GrowBuffer.
 const spareBytes = 64 << 10
 
-// Grow is like slices.Grow.
+// Grow is like slices.Grow, but first checks that the node has the memory.
 func Grow[T any](list []T, n int) []T {
 	if n <= cap(list)-len(list) {
 		return list

@@ -15,11 +15,12 @@ func HeldTypes(data []byte) (list []reflect.Type, err error) {
 		return nil, nil
 	}
 	unit := UnitReader{Reader: Reader{Data: data}}
-	unit.IndexObjects()
-	m := typeMaker{d: &decoder{}, descs: descs, made: make([]*Plan, len(descs))}
+	unit.IndexObjects() // sets IsHeld
+	m := typeMaker{dec: &decoder{}, descs: descs, made: make([]*Plan, len(descs))}
 	for i, d := range unit.Descs {
 		if d.IsHeld {
-			_ = Caught(func() { list = append(list, m.plan(i, 0).Type) }) // fails for a type that only an engine can find
+			// Leave out a type that only an engine can find, for which the maker panics.
+			_ = Caught(func() { list = append(list, m.plan(i, 0).Type) })
 		}
 	}
 	return list, nil

@@ -10,42 +10,43 @@ import (
 // fields of the type struct{X int} only one gains a field Y. This file keeps the decoder from using
 // that one plan for memory of another type.
 
-// layouts has the pairs of plans that agree, or whose comparison is under way. It is useless after
-// a pair has disagreed.
+// layouts has the pairs of plans that agree, or whose comparison is under way, which ends the
+// comparison of recursive types. A pair stays in the set even if it disagrees, so the set must not
+// be used after that.
 type layouts map[[2]*Plan]bool
 
-// agree reports whether the memory that the plan old fills is a valid and equal value for the plan
-// now. If one of the plans is nil, both must be.
-func (l layouts) agree(old, now *Plan) bool {
-	pair := [2]*Plan{old, now}
-	if old == now || l[pair] || old.Kind == Refused { // no value of a refused type was stored
+// agree reports whether memory that is decoded with the old plan is a valid and equal value of the
+// current plan. If one of the plans is nil, both must be.
+func (l layouts) agree(old, current *Plan) bool {
+	pair := [2]*Plan{old, current}
+	if old == current || l[pair] || old.Kind == Refused { // no value of a refused type was stored
 		return true
 	}
 	l[pair] = true
 	isComposite := slices.Contains([]Kind{Array, Slice, Pointer, Map, Struct}, old.Kind)
-	hasEncoding := old.Encoding != nil || now.Encoding != nil
-	isPlain := (isComposite || old.Kind <= String) && !hasEncoding
+	hasEncoding := old.Encoding != nil || current.Encoding != nil
+	isPlain := (isComposite || old.Kind.isBasic()) && !hasEncoding
 	switch {
-	case old.ID == now.ID && (old.Name != "" || !isComposite):
-		return true
-	case sizedKind(old.Kind) != sizedKind(now.Kind), old.Size != now.Size, old.Len != now.Len:
+	case old.ID == current.ID && (old.Name != "" || !isComposite):
+		return true // only an unnamed composite type can have changed without its id
+	case sizedKind(old.Kind) != sizedKind(current.Kind), old.Size != current.Size, old.Len != current.Len:
 		return false
-	case !isPlain:
-		return differOnlyInNames(old.Static, now.Static)
+	case !isPlain: // a function, an interface, a channel or a type with an encoding of its own
+		return differOnlyInNames(old.Static, current.Static)
 	case old.Kind == Struct:
 		// If the memory has fields that the old plan does not fill, both Go types must have the
 		// same fields.
-		hasGained := max(old.Type.NumField(), now.Type.NumField()) > len(old.Fields)
-		return (!hasGained || old.Type.ConvertibleTo(now.Type)) && l.fieldsAgree(old, now)
+		hasGained := max(old.Type.NumField(), current.Type.NumField()) > len(old.Fields)
+		return (!hasGained || old.Type.ConvertibleTo(current.Type)) && l.fieldsAgree(old, current)
 	}
-	return l.agree(old.Key, now.Key) && l.agree(old.Elem, now.Elem)
+	return l.agree(old.Key, current.Key) && l.agree(old.Elem, current.Elem)
 }
 
 // fieldsAgree reports whether each field of one struct has the same place in the other.
-func (l layouts) fieldsAgree(old, now *Plan) bool {
+func (l layouts) fieldsAgree(old, current *Plan) bool {
 	for _, f := range old.Fields {
-		i := slices.IndexFunc(now.Fields, func(g Field) bool { return g.Name == f.Name && g.Offset == f.Offset })
-		if i < 0 || !l.agree(f.Plan, now.Fields[i].Plan) {
+		i := slices.IndexFunc(current.Fields, func(g Field) bool { return g.Name == f.Name && g.Offset == f.Offset })
+		if i < 0 || !l.agree(f.Plan, current.Fields[i].Plan) {
 			return false
 		}
 	}
@@ -80,14 +81,14 @@ func sizedKind(k Kind) Kind {
 // type. It panics with a *ChangedError if the two types were the same only when the value was
 // encoded.
 func (d *decoder) mayRefer(memory, target *Plan) bool {
-	if !d.retyped || memory.ID != target.ID {
+	if !d.typesChanged || memory.ID != target.ID {
 		return sameType(memory, target)
 	}
 	if d.layouts == nil {
 		d.layouts = layouts{}
 	}
 	if !d.layouts.agree(memory, target) {
-		panic(&ChangedError{DeclaredName(target.ID), "a struct without a name has other fields"})
+		panic(&ChangedError{Type: DeclaredName(target.ID), Reason: "a struct without a name has other fields"})
 	}
 	return memory.Size == target.Size
 }
@@ -100,7 +101,7 @@ func checkHeld(pl *Plan) {
 		return
 	}
 	if pl.reshaped {
-		panic(&ChangedError{DeclaredName(pl.ID), "an interface holds the old form of this struct without a name"})
+		panic(&ChangedError{Type: DeclaredName(pl.ID), Reason: "an interface holds the old form of this struct without a name"})
 	}
 	checkHeld(pl.Key)
 	checkHeld(pl.Elem)

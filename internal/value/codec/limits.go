@@ -14,6 +14,9 @@ const (
 	DefaultMaxNodes = 8 << 20
 )
 
+// entryDepth is the depth of a map's keys and elements, which lie one level inside their object.
+const entryDepth = 1
+
 // Limits restricts the values that Encode writes and Decode accepts. A zero field means its
 // default.
 type Limits struct {

@@ -16,8 +16,8 @@ import (
 // The fields that protoc-gen-go adds to a message.
 const (
 	UnknownField  = "unknownFields"         // the wire format of the fields that the code lacks
-	SizeField     = "sizeCache"             // no data
-	PresenceField = "XXX_presence"          // in the Opaque API: a bit for each field, in the order of declaration
+	SizeField     = "sizeCache"             // a cache of the library, without data
+	PresenceField = "XXX_presence"          // in protobuf's Opaque API: a bit for each field, in the order of declaration
 	LazyField     = "XXX_lazyUnmarshalInfo" // in the Opaque API: the wire format of the fields that are not decoded yet
 )
 
@@ -58,13 +58,14 @@ type ProtoTag struct {
 	HasDefault bool
 }
 
-// ParseProtoTag returns the zero ProtoTag if the tag lacks the key.
+// ParseProtoTag parses the value of a key in a struct tag. It returns the zero ProtoTag if the tag
+// lacks the key.
 func ParseProtoTag(tag, key string) (t ProtoTag) {
 	text, _, hasDefault := strings.Cut(reflect.StructTag(tag).Get(key), ",def=")
 	if strings.Count(text, ",") < 2 {
 		return t
 	}
-	words := strings.Split(text, ",")
+	words := strings.Split(text, ",") // encoding, number, "opt", "req" or "rep", and then options
 	t = ProtoTag{Encoding: words[0], Repeated: words[2] == "rep", HasDefault: hasDefault}
 	t.Number, _ = strconv.Atoi(words[1]) // 0 is no valid number
 	for _, word := range words {
@@ -103,19 +104,20 @@ func MessageFields(fields []Field) (list []MessageField) {
 // NamesKeepMeaning reports whether fields with the same name also have the same protobuf number and
 // the same presence bit in two versions of a struct. That is true for all structs that do not come
 // from protoc-gen-go.
-func NamesKeepMeaning(old, now *Plan) bool {
+func NamesKeepMeaning(old, current *Plan) bool {
 	// Each member of a oneof is the only field of a wrapper struct.
 	isWrapper := len(old.Fields) == 1 && strings.Contains(old.Fields[0].Tag, ",oneof")
 	if !isWrapper && !old.HasMessageFields() {
 		return true
 	}
-	hasBits, targets := old.FieldIndex(PresenceField) >= 0, MessageFields(now.Fields)
-	for _, f := range MessageFields(old.Fields) {
-		for _, g := range targets {
-			sameName := f.Field.Name == g.Field.Name
-			renumbered := sameName && f.Number != g.Number
+	hasBits := old.FieldIndex(PresenceField) >= 0
+	newFields := MessageFields(current.Fields)
+	for _, oldField := range MessageFields(old.Fields) {
+		for _, newField := range newFields {
+			sameName := oldField.Field.Name == newField.Field.Name
+			renumbered := sameName && oldField.Number != newField.Number
 			// A field has got another bit, or its bit belongs to another field now.
-			moved := hasBits && sameName != (f.Bit == g.Bit)
+			moved := hasBits && sameName != (oldField.Bit == newField.Bit)
 			if renumbered || moved {
 				return false
 			}
@@ -136,8 +138,8 @@ func MergeIntoMessage(pointer reflect.Value, b []byte) (err error) {
 	return err
 }
 
-// CallMessage calls a function of a message's protoiface.Methods with the given fields in its
-// input.
+// CallMessage calls the named function of a message's protoiface.Methods, such as Unmarshal, and
+// returns its output. The function takes a struct, which gets the message and the given fields.
 func CallMessage(pointer reflect.Value, function string, fields map[string]any) (reflect.Value, error) {
 	message := pointer.MethodByName("ProtoReflect").Call(nil)[0]
 	call := message.MethodByName("ProtoMethods").Call(nil)[0].Elem().FieldByName(function)
@@ -157,6 +159,6 @@ func HasMessageCode(rt reflect.Type) bool {
 	if rt == nil || !IsMessage(rt) {
 		return false
 	}
-	_, has := reflect.PointerTo(rt).MethodByName("ProtoReflect")
-	return has
+	_, ok := reflect.PointerTo(rt).MethodByName("ProtoReflect")
+	return ok
 }

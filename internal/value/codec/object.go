@@ -25,28 +25,31 @@ const (
 	FormMap    Form = 2
 )
 
+// minObjectEntryBytes is the least size of an entry in a unit's table of objects: form and type.
+const minObjectEntryBytes = 2
+
 // Size returns the bytes of memory that an object occupies in an ObjectIndex. A map occupies only
 // the first byte of its header.
-func (x *Object) Size() uintptr {
-	if x.Form == FormMap {
+func (o *Object) Size() uintptr {
+	if o.Form == FormMap {
 		return 1
 	}
-	return x.Plan.Size * uintptr(x.Count)
+	return o.Plan.Size * uintptr(o.Count)
 }
 
-func (x *Object) region() *region {
-	return &region{addr: x.Addr, plan: x.Plan, form: x.Form, count: x.Count}
+func (o *Object) region() *region {
+	return &region{addr: o.Addr, plan: o.Plan, form: o.Form, count: o.Count}
 }
 
 func (r *region) object() Object {
 	return Object{Addr: r.addr, Plan: r.plan, Form: r.form, Count: r.count}
 }
 
-// AppendObject appends the description of an object.
-func AppendObject(b []byte, types *TypeTable, pl *Plan, f Form, count int) []byte {
-	number, _ := types.Lookup(pl)
-	b = binary.AppendUvarint(append(b, byte(f)), uint64(number))
-	if f != FormSingle {
+// AppendObject appends an entry of a unit's table of objects. The given table must have the type.
+func AppendObject(b []byte, table *TypeTable, pl *Plan, form Form, count int) []byte {
+	number, _ := table.Lookup(pl)
+	b = binary.AppendUvarint(append(b, byte(form)), uint64(number))
+	if form != FormSingle {
 		b = binary.AppendUvarint(b, uint64(count))
 	}
 	return b

@@ -7,9 +7,9 @@ import (
 )
 
 // PartWriter encodes some objects of a unit again, or parts of them, and keeps the numbers of all
-// others. A writer relies on a walk that has refused all values that cannot be stored. So the
-// caller first passes all the memory to Walk, then calls EndWalk, and then passes the same memory
-// to Write.
+// others. Package track uses it to encode only what has changed. A writer relies on a walk that has
+// refused all values that cannot be stored. So the caller first passes all the memory to Walk, then
+// calls EndWalk, and then passes the same memory to Write.
 type PartWriter struct {
 	w writer
 }
@@ -17,7 +17,7 @@ type PartWriter struct {
 // ObjectIndex finds the objects of a unit by their addresses.
 type ObjectIndex interface {
 	// ObjectAt returns the object that contains an address, or nil.
-	ObjectAt(p unsafe.Pointer) (x *Object, number int)
+	ObjectAt(p unsafe.Pointer) (object *Object, number int)
 }
 
 // NewPartWriter returns a writer for the unit of the named variables. It adds new types to the
@@ -25,7 +25,9 @@ type ObjectIndex interface {
 func NewPartWriter(c Codec, names []string, placed Placement, index ObjectIndex) *PartWriter {
 	g := &Graph{
 		engine: c.Engine, host: c.Host, lim: WithDefaults(c.Limits),
-		names: names, groups: NewGroups(1), extended: []bool{placed.extended}, known: index,
+		names: names, index: index,
+		// The graph has no roots, and all its regions have the owner 0.
+		groups: NewGroups(1), extended: []bool{placed.extended},
 	}
 	return &PartWriter{writer{g: g, lim: g.lim, dynamic: placed.Types, firstNumber: len(placed.Objects)}}
 }
@@ -35,28 +37,28 @@ var errKeysWithObjects = errors.New("the order of a map's keys depends on the wh
 // Walk visits an object or a part of it, and the new objects that it leads to. depth is an upper
 // bound for the nesting of the part in its object. Walk calls the function admit before it visits a
 // new object, and stops if that returns an error.
-func (p *PartWriter) Walk(x *Object, depth int, admit func(Object) error) (err error) {
-	if x.Form != FormMap && !x.Plan.HasRefs {
+func (p *PartWriter) Walk(object *Object, depth int, admit func(Object) error) (err error) {
+	if object.Form != FormMap && !object.Plan.HasRefs {
 		return nil
 	}
 	g := p.w.g
-	g.current = x.region()
-	if x.Form == FormMap {
+	g.current = object.region()
+	if object.Form == FormMap {
 		err = g.walkMap(g.current)
 	} else {
 		// Walk the elements as one array.
-		err = g.walkValue(&Plan{Kind: Array, Elem: x.Plan, Len: x.Count, HasRefs: true}, x.Addr, depth)
+		err = g.walkValue(&Plan{Kind: Array, Elem: object.Plan, Len: object.Count, HasRefs: true}, object.Addr, depth)
 	}
-	// keyRefs marks a map whose keys refer to objects.
-	for err == nil && !g.current.keyRefs && len(g.work) > 0 {
-		next := g.work[len(g.work)-1]
-		g.work = g.work[:len(g.work)-1]
+	// Stop at a map whose keys refer to objects: only a writer of the whole unit can order them.
+	for err == nil && !g.current.hasRefKeys && len(g.stack) > 0 {
+		next := g.stack[len(g.stack)-1]
+		g.stack = g.stack[:len(g.stack)-1]
 		if err := admit(next.region.object()); err != nil {
 			return err
 		}
 		err = g.walkRegion(next)
 	}
-	if g.current.keyRefs {
+	if g.current.hasRefKeys {
 		return errKeysWithObjects
 	}
 	return err
@@ -75,11 +77,11 @@ func (p *PartWriter) Reset(capacity int) { p.w.out = make([]byte, 0, capacity) }
 
 // Write adds the body of an object or of a part of it to the output. It sets the count of a map to
 // its present length.
-func (p *PartWriter) Write(x *Object) error {
-	r := x.region()
+func (p *PartWriter) Write(object *Object) error {
+	r := object.region()
 	p.w.g.current = r
 	err := p.w.objectBody(r)
-	x.Count = r.count
+	object.Count = r.count
 	return err
 }
 
@@ -89,7 +91,7 @@ func (p *PartWriter) Bytes() []byte { return p.w.out }
 // AppendMentioned extends the list of the unit's objects by the new objects that Write has
 // numbered.
 func (p *PartWriter) AppendMentioned(objects []Object) []Object {
-	for _, mentioned := range p.w.objs[len(objects)-p.w.firstNumber:] {
+	for _, mentioned := range p.w.objects[len(objects)-p.w.firstNumber:] {
 		objects = append(objects, mentioned.object())
 	}
 	return objects
@@ -101,22 +103,22 @@ func (p *PartWriter) Decls() []string { return slices.Sorted(slices.Values(p.w.d
 // MaxEntries returns the greatest length of a map of the given type.
 func (p *PartWriter) MaxEntries(pl *Plan) int { return p.w.g.maxEntries(pl) }
 
-// isKnown reports whether one object of the index has all of the given memory.
-func (g *Graph) isKnown(p unsafe.Pointer, size uintptr) bool {
-	if g.known == nil {
+// isIndexed reports whether one object of the index has all of the given memory.
+func (g *Graph) isIndexed(p unsafe.Pointer, size uintptr) bool {
+	if g.index == nil {
 		return false
 	}
-	x, _ := g.known.ObjectAt(p)
-	return x != nil && uintptr(p)+size <= uintptr(x.Addr)+x.Size()
+	object, _ := g.index.ObjectAt(p)
+	return object != nil && uintptr(p)+size <= uintptr(object.Addr)+object.Size()
 }
 
-// knownRegion returns the object of the index that contains p, or nil. The next call overwrites the
-// result.
-func (g *Graph) knownRegion(p unsafe.Pointer) *region {
-	x, number := g.known.ObjectAt(p)
-	if x == nil {
+// indexedRegion returns the object of the index that contains p, or nil. The next call overwrites
+// the result.
+func (g *Graph) indexedRegion(p unsafe.Pointer) *region {
+	object, number := g.index.ObjectAt(p)
+	if object == nil {
 		return nil
 	}
-	g.found = region{addr: x.Addr, plan: x.Plan, form: x.Form, count: x.Count, id: int32(number)}
-	return &g.found
+	g.scratchRegion = region{addr: object.Addr, plan: object.Plan, form: object.Form, count: object.Count, id: int32(number)}
+	return &g.scratchRegion
 }

@@ -6,35 +6,37 @@ import (
 	"farm/internal/base/wire/changes"
 )
 
-// Placement says where the objects of a unit are in memory. Package track builds its outline of the
-// unit from it.
+// Placement says where the objects of a unit are in memory. Package track needs that to find and
+// encode only the changed pieces of the unit.
 type Placement struct {
 	Objects  []Object   // by number, beginning with the roots
 	Types    *TypeTable // of the types in interfaces; its Base has the static types
 	extended bool       // the types may include the standard types that release 0.1 refuses
 }
 
-// DecodeAndPlace is Codec.Decode that also returns the placement. That is nil for a unit that is
-// too small for patches, and for values of changed types, because their bytes must be replaced.
+// DecodeAndPlace is Codec.Decode that also returns the placement. The placement is nil if the unit
+// must be encoded as a whole after a change: if it is smaller than a block, or if its types have
+// changed.
 func DecodeAndPlace(c Codec, data []byte, roots []Root) (*Placement, error) {
 	d, err := c.decode(data, roots)
-	if err != nil || len(data) < changes.BlockBytes || d.retyped {
+	if err != nil || len(data) < changes.BlockBytes || d.typesChanged {
 		return nil, err
 	}
 	types := NewTable(d.static)
 	for _, pl := range d.plans[types.First:] {
 		types.Add(pl)
 	}
-	return &Placement{Objects: d.objs, Types: types, extended: d.extended}, nil
+	return &Placement{Objects: d.objects, Types: types, extended: d.extended}, nil
 }
 
 // EachUnit encodes each group of roots that share memory, and calls the given function with the
 // unit and its placement.
 func (g *Graph) EachUnit(use func(Unit, Placement)) error {
-	sizes := g.leastBytes()
+	sizes := g.estimateGroupSizes()
 	for _, roots := range g.rootGroups() {
 		w := writer{g: g, lim: g.lim, out: *getBuffer()}
-		w.out = slices.Grow(w.out, min(sizes[g.groups.First(roots[0].owner)], g.lim.MaxBytes)) // growing step by step would leave much garbage
+		size := sizes[g.groups.First(roots[0].owner)]
+		w.out = slices.Grow(w.out, min(size, g.lim.MaxBytes)) // growing step by step would leave much garbage
 		u, err := w.namedUnit(roots)
 		if err != nil {
 			return err
@@ -47,8 +49,9 @@ func (g *Graph) EachUnit(use func(Unit, Placement)) error {
 
 // placement returns the placement of the unit that the writer has encoded.
 func (w *writer) placement() Placement {
-	objects, extended := make([]Object, len(w.objs)), true
-	for i, r := range w.objs {
+	objects := make([]Object, len(w.objects))
+	extended := true // only if all roots are
+	for i, r := range w.objects {
 		objects[i] = r.object()
 		if r.isRoot {
 			extended = extended && w.g.extended[r.owner]
@@ -57,13 +60,13 @@ func (w *writer) placement() Placement {
 	return Placement{Objects: objects, Types: w.dynamic, extended: extended}
 }
 
-// leastBytes estimates the encoded size of each group of roots, indexed by its first root. The
-// estimate suffices for floats and bytes, and is too low for most other values.
-func (g *Graph) leastBytes() []int {
-	const typeBytes, entryBytes = 4 << 10, 16 // for the table of types, and for the entry of an object and a reference to it
+// estimateGroupSizes estimates the encoded size of each group of roots, indexed by its first root.
+// The estimate suffices for floats and bytes, and is too low for most other values.
+func (g *Graph) estimateGroupSizes() []int {
+	const typeBytes = 4 << 10 // for the table of types
 	sizes := slices.Repeat([]int{typeBytes}, len(g.roots))
 	for _, r := range g.memory {
-		sizes[g.groups.First(r.owner)] += r.count*r.plan.MinSize + entryBytes
+		sizes[g.groups.First(r.owner)] += r.count*r.plan.MinSize + objectOverhead
 	}
 	return sizes
 }

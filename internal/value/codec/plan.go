@@ -11,6 +11,11 @@ import (
 	"sync/atomic"
 )
 
+// This file makes plans. A planBuilder makes a plan in one of two ways: ofStatic follows a static
+// type of go/types and takes the layout from the matching reflect type, and ofReflect has only the
+// reflect type. FinishAll then computes sizes and other derived properties. A type that cannot be
+// stored gets a plan too, of the kind Refused. The last functions compute the ids of types.
+
 // Kind is the kind of a type in type descriptions. The numbers are part of the format.
 type Kind uint8
 
@@ -48,6 +53,11 @@ const (
 	kindEnd
 )
 
+// isBasic reports whether the kind is that of a bool, a number or a string.
+func (k Kind) isBasic() bool { return k <= String }
+
+func (k Kind) isNumberOrBool() bool { return k < String }
+
 // KindNames has the names of the predeclared types by kind.
 var KindNames = [...]string{"invalid", "bool", "int", "int8", "int16", "int32", "int64", "uint", "uint8", "uint16",
 	"uint32", "uint64", "uintptr", "float32", "float64", "complex64", "complex128", "string", "unsafe.Pointer"}
@@ -68,7 +78,7 @@ type Plan struct {
 	MinSize   int  // least size of an encoded value, in bytes; Decode uses it to limit its allocations
 	Depth     int  // levels of nested arrays and structs
 	HasRefs   bool // values can contain references or can be refused, so Graph.walk must visit them
-	Pins      int  // number of strings, interfaces and time zones in a value, which package track keeps alive
+	Pins      int  // number of strings, interfaces and times in a value, whose targets package track keeps alive
 	HasDigits bool // a value contains a big.Int or a big.Rat, whose digits lie outside its memory
 	Len       int  // length of an array type
 	Key       *Plan
@@ -77,23 +87,24 @@ type Plan struct {
 	Encoding  *Encoding
 	Reason    string // for the kind Refused: a description of the value, such as "a channel"
 	standIn   bool   // the engine represents this interface type by a struct
-	unnamed   bool   // set while the plan of an unnamed type is being built, before it has an id
-	reshaped  bool   // ID names an unnamed struct as it was stored, and Type is its changed form
+	awaitsID  bool   // set while the plan of an unnamed type is being built, before it has an id
+	reshaped  bool   // an unnamed struct that has changed since it was stored: ID is its old form, and Type the new one
 
 	IsMessage bool // a protobuf message that is stored by its fields, and whose code this process has
 
 	tableOnce sync.Once
-	table     *TypeTable
+	table     *TypeTable // result of SingleTable
 
 	// Other packages cache here what they derive from the plan, so that it is freed with the plan.
 	MapLayout                atomic.Value         // of a map's memory, for package track
-	SentExactly, SentLoosely atomic.Pointer[Plan] // for the modes of package gotypes
+	SentExactly, SentLoosely atomic.Pointer[Plan] // the plans with which package gotypes sends the type, in its two modes
 
 	unfindableOnce sync.Once
 	unfindableID   string // result of Unfindable
 }
 
-// StoresItself reports whether methods of a type write its values, as strings. The plan can be nil.
+// StoresItself reports whether a type is encoded by its own methods, such as MarshalBinary. The
+// plan of such a type has the kind String. The plan can be nil.
 func StoresItself(pl *Plan) bool { return pl != nil && pl.Kind == String && pl.Encoding != nil }
 
 // Field is a stored field of a struct in memory.
@@ -105,8 +116,9 @@ type Field struct {
 	Plan     *Plan
 }
 
+// planKey identifies a plan in the cache and in a planBuilder.
 type planKey struct {
-	t        types.Type
+	t        types.Type // nil for a plan from the reflect type alone
 	rt       reflect.Type
 	extended bool // whether the type may include extendedTypes
 }
@@ -123,29 +135,29 @@ type planCache struct {
 	plans map[planKey]*Plan
 }
 
-var plans = planCache{plans: map[planKey]*Plan{}}
+var cachedPlans = planCache{plans: map[planKey]*Plan{}}
 
-func (c *planCache) get(k planKey) *Plan {
+func (c *planCache) get(key planKey) *Plan {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
-	return c.plans[k]
+	return c.plans[key]
 }
 
 // ClearCache removes all cached plans. Call it when many types will not be used again. The plans
 // are rebuilt when needed. It may be called at any time.
 func ClearCache() {
-	plans.mu.Lock()
-	defer plans.mu.Unlock()
-	clear(plans.plans)
+	cachedPlans.mu.Lock()
+	defer cachedPlans.mu.Unlock()
+	clear(cachedPlans.plans)
 }
 
-func (c *planCache) put(k planKey, p *Plan) {
+func (c *planCache) put(key planKey, p *Plan) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.plans) >= maxCachedPlans {
 		clear(c.plans)
 	}
-	c.plans[k] = p
+	c.plans[key] = p
 }
 
 // PlanOf returns the plan of static type t for a variable that memory holds as an rt. It refuses
@@ -169,31 +181,31 @@ func planOfStatic(t types.Type, rt reflect.Type, extended bool) *Plan {
 			return p
 		}
 	}
-	k := planKey{t, rt, extended}
-	if p := plans.get(k); p != nil {
+	key := planKey{t: t, rt: rt, extended: extended}
+	if p := cachedPlans.get(key); p != nil {
 		return p
 	}
 	b := planBuilder{memo: map[planKey]*Plan{}, extended: extended}
 	p := b.ofStatic(t, rt)
 	FinishAll(b.memo)
-	plans.put(k, p)
+	cachedPlans.put(key, p)
 	return p
 }
 
 // PlanOfReflect returns the plan of a type without a static type, such as the type of a value in
 // an interface.
 func PlanOfReflect(rt reflect.Type) *Plan {
-	k := planKey{nil, rt, true}
-	if p := plans.get(k); p != nil {
+	key := planKey{t: nil, rt: rt, extended: true}
+	if p := cachedPlans.get(key); p != nil {
 		return p
 	}
 	b := planBuilder{memo: map[planKey]*Plan{}, extended: true}
-	if t := namedWithin(rt); t != nil { // first, because it can mention rt
+	if t := namedWithin(rt); t != nil { // plan it first, because its name ends a recursion through rt
 		b.ofReflect(t)
 	}
 	p := b.ofReflect(rt)
 	FinishAll(b.memo)
-	plans.put(k, p)
+	cachedPlans.put(key, p)
 	return p
 }
 
@@ -280,18 +292,20 @@ func WithNamedStructs(pl *Plan) *Plan {
 	return pl
 }
 
-// anchorWithin returns the type behind a pointer, slice, array or map type through which that type
-// can mention itself, or nil. For *Node, where Node has a field of the type *Node, that is Node. It
-// must be planned first, because its name ends the recursion.
+// anchorWithin returns the first type behind a pointer, slice, array or map type t that can lead
+// back to t, or nil. That is a named type outside the libraries, or any struct if structs get
+// names. For *Node, where Node has a field of the type *Node, it is Node. This anchor must be
+// planned before t, because its name ends the recursion.
 func (b *planBuilder) anchorWithin(t reflect.Type) reflect.Type {
 	for range MaxTypeDepth {
 		k := t.Kind()
-		if t.Name() != "" || (k != reflect.Pointer && k != reflect.Slice && k != reflect.Array && k != reflect.Map) {
+		hasElem := k == reflect.Pointer || k == reflect.Slice || k == reflect.Array || k == reflect.Map
+		if t.Name() != "" || !hasElem {
 			break
 		}
 		t = t.Elem()
-		isOwn := t.Name() != "" && !IsLibrary(t.PkgPath())
-		if isOwn || (b.namesStructs && t.Kind() == reflect.Struct) {
+		isUserType := t.Name() != "" && !IsLibrary(t.PkgPath())
+		if isUserType || (b.namesStructs && t.Kind() == reflect.Struct) {
 			return t
 		}
 	}
@@ -308,28 +322,28 @@ func (b *planBuilder) refuse(p *Plan, id, reason string) *Plan {
 // ofStatic builds the plan of static type t for a variable that memory holds as an rt.
 func (b *planBuilder) ofStatic(t types.Type, rt reflect.Type) *Plan {
 	t = types.Unalias(t)
-	k := planKey{t, rt, b.extended}
-	if p := b.memo[k]; p != nil {
+	key := planKey{t: t, rt: rt, extended: b.extended}
+	if p := b.memo[key]; p != nil {
 		return p
 	}
 	p := &Plan{Type: rt, Static: t, Size: rt.Size(), ID: typeID(t)}
-	b.memo[k] = p
+	b.memo[key] = p
 	if len(b.memo) > maxPlanTypes {
 		return b.refuse(p, p.ID, fmt.Sprintf("of a type that mentions more than %d types", maxPlanTypes))
 	}
-	if n, ok := t.(*types.Named); ok {
-		if q := b.fillNamed(p, n); q != nil {
-			return q
+	if named, ok := t.(*types.Named); ok {
+		if complete := b.fillNamed(p, named); complete != nil {
+			return complete
 		}
 	}
 	b.fillUnderlying(p, t.Underlying())
 	return p
 }
 
-// fillNamed sets the name of a named type. It returns the complete plan if p.Type is the compiled
-// type with that name, and nil otherwise.
-func (b *planBuilder) fillNamed(p *Plan, n *types.Named) *Plan {
-	obj := n.Obj()
+// fillNamed sets the name of a named type. It returns the plan if that is now complete, because the
+// type is refused or compiled into this process. Otherwise it returns nil.
+func (b *planBuilder) fillNamed(p *Plan, named *types.Named) *Plan {
+	obj := named.Obj()
 	if obj.Pkg() == nil { // error, comparable
 		p.Name = obj.Name()
 		return nil
@@ -339,12 +353,13 @@ func (b *planBuilder) fillNamed(p *Plan, n *types.Named) *Plan {
 		return b.refuse(p, p.ID, "of type "+obj.Name()+", which is declared inside a function")
 	}
 	pkg, name := StoredName(p.Type)
-	base, _, _ := strings.Cut(name, "[")
+	base, _, _ := strings.Cut(name, "[") // without type arguments
+	madeByEngine := p.Pkg == DeclaredPath || p.Pkg == coordPath
 	// A compiled type with this name is planned by reflection, which also finds its own encoding.
-	if pkg == p.Pkg && base == obj.Name() && p.Pkg != DeclaredPath && p.Pkg != libraryPath {
-		q := b.ofReflect(p.Type)
-		*p = Plan{Kind: q.Kind, ID: p.ID, Pkg: p.Pkg, Name: p.Name, Type: q.Type, Static: n, Size: q.Size, Len: q.Len,
-			Key: q.Key, Elem: q.Elem, Fields: q.Fields, Encoding: q.Encoding, Reason: q.Reason}
+	if pkg == p.Pkg && base == obj.Name() && !madeByEngine {
+		compiled := b.ofReflect(p.Type)
+		*p = Plan{Kind: compiled.Kind, ID: p.ID, Pkg: p.Pkg, Name: p.Name, Type: compiled.Type, Static: named, Size: compiled.Size, Len: compiled.Len,
+			Key: compiled.Key, Elem: compiled.Elem, Fields: compiled.Fields, Encoding: compiled.Encoding, Reason: compiled.Reason}
 		return p
 	}
 	return nil
@@ -354,9 +369,9 @@ func (b *planBuilder) fillNamed(p *Plan, n *types.Named) *Plan {
 // types with this path, but their static types have more information.
 const DeclaredPath = "main"
 
-// libraryPath is the import path of a library whose types the engine also makes itself, like the
+// coordPath is the import path of package coord, whose types the engine makes itself, like the
 // declared ones.
-const libraryPath = "farm/coord"
+const coordPath = "farm/coord"
 
 // IsLibrary reports whether a package belongs to the standard library or to gonum. Stored values
 // describe its types, so their plans must not change.
@@ -369,7 +384,7 @@ func isLocal(o *types.TypeName) bool {
 
 // fillUnderlying sets the properties of p that follow from its underlying type u.
 func (b *planBuilder) fillUnderlying(p *Plan, u types.Type) {
-	want := reflect.Invalid
+	want := reflect.Invalid // the kind that the memory must have
 	switch u := u.(type) {
 	case *types.Basic:
 		p.Kind = basicKinds[u.Kind()]
@@ -379,6 +394,7 @@ func (b *planBuilder) fillUnderlying(p *Plan, u types.Type) {
 		return
 	case *types.Signature:
 		p.Kind = Function
+		// An engine can represent a function by a pointer to a closure of its own.
 		if p.Type.Kind() != reflect.Func && p.Type.Kind() != reflect.Pointer {
 			b.mismatch(p)
 		}
@@ -391,7 +407,8 @@ func (b *planBuilder) fillUnderlying(p *Plan, u types.Type) {
 		}
 		return
 	case *types.Array:
-		want, p.Kind, p.Len = reflect.Array, Array, int(u.Len())
+		want, p.Kind = reflect.Array, Array
+		p.Len = int(u.Len())
 	case *types.Slice:
 		want, p.Kind = reflect.Slice, Slice
 	case *types.Pointer:
@@ -432,8 +449,9 @@ func (b *planBuilder) fillComponents(p *Plan, u types.Type) {
 			return
 		}
 		for i := range u.NumFields() {
-			f, rf := u.Field(i), p.Type.Field(i)
-			p.Fields = append(p.Fields, Field{Name: f.Name(), Tag: u.Tag(i), Embedded: f.Embedded(), Offset: rf.Offset, Plan: b.ofStatic(f.Type(), rf.Type)})
+			f, inMemory := u.Field(i), p.Type.Field(i)
+			p.Fields = append(p.Fields, Field{Name: f.Name(), Tag: u.Tag(i), Embedded: f.Embedded(),
+				Offset: inMemory.Offset, Plan: b.ofStatic(f.Type(), inMemory.Type)})
 		}
 	}
 }
@@ -454,15 +472,15 @@ func (b *planBuilder) ofReflect(rt reflect.Type) *Plan {
 	if anchor := b.anchorWithin(rt); anchor != nil {
 		b.ofReflect(anchor) // first, because it can mention rt
 	}
-	k := planKey{nil, rt, b.extended}
-	if p := b.memo[k]; p != nil {
-		if p.unnamed { // only engines make such types: in Go, recursive types have names
+	key := planKey{t: nil, rt: rt, extended: b.extended}
+	if p := b.memo[key]; p != nil {
+		if p.awaitsID { // only engines make such types: in Go, recursive types have names
 			return b.refuse(&Plan{Type: rt}, recursiveID, "of a recursive type without a name")
 		}
 		return p
 	}
 	p := &Plan{Type: rt, Size: rt.Size(), Kind: ReflectKinds[rt.Kind()]}
-	b.memo[k] = p
+	b.memo[key] = p
 	if len(b.memo) > maxPlanTypes {
 		return b.refuse(p, rt.String(), fmt.Sprintf("of a type that mentions more than %d types", maxPlanTypes))
 	}
@@ -481,13 +499,13 @@ func (b *planBuilder) ofReflect(rt reflect.Type) *Plan {
 	case b.namesStructs && p.Kind == Struct:
 		p.ID, p.Name = rt.String(), rt.String()
 	default:
-		p.unnamed = true
+		p.awaitsID = true
 	}
 	b.fillReflected(p)
-	if p.Kind != Refused && p.unnamed {
+	if p.Kind != Refused && p.awaitsID {
 		p.ID = UnnamedID(p)
 	}
-	p.unnamed = false
+	p.awaitsID = false
 	return p
 }
 
@@ -505,7 +523,8 @@ func (b *planBuilder) fillReflected(p *Plan) {
 		p.Elem = b.ofReflect(rt.Elem())
 	case Struct:
 		for _, f := range StoredFields(rt) {
-			p.Fields = append(p.Fields, Field{Name: f.Name, Tag: string(f.Tag), Embedded: f.Anonymous, Offset: f.Offset, Plan: b.ofReflect(f.Type)})
+			p.Fields = append(p.Fields, Field{Name: f.Name, Tag: string(f.Tag), Embedded: f.Anonymous,
+				Offset: f.Offset, Plan: b.ofReflect(f.Type)})
 		}
 	}
 }
@@ -538,33 +557,37 @@ func FinishAll[K comparable](made map[K]*Plan) {
 
 // Finish sets the properties that follow from the type's components. Components behind references
 // may be unfinished, but they do not matter here.
-func (p *Plan) Finish() {
-	p.Size, p.Pins = p.Type.Size(), countPins(p)
-	p.HasDigits = hasDigits(p)
-	switch p.Kind {
+func (pl *Plan) Finish() {
+	pl.Size = pl.Type.Size()
+	pl.Pins = countPins(pl)
+	pl.HasDigits = hasDigits(pl)
+	switch pl.Kind {
 	case Float32:
-		p.MinSize = 4
+		pl.MinSize = 4
 	case Float64, Complex64:
-		p.MinSize = 8
+		pl.MinSize = 8
 	case Complex128:
-		p.MinSize = 16
+		pl.MinSize = 16
 	case Array:
-		p.MinSize, p.HasRefs, p.Depth = p.Len*p.Elem.MinSize, p.Elem.HasRefs && p.Len > 0, p.Elem.Depth+1
+		pl.MinSize = pl.Len * pl.Elem.MinSize
+		pl.HasRefs = pl.Elem.HasRefs && pl.Len > 0
+		pl.Depth = pl.Elem.Depth + 1
 	case Struct:
-		p.MinSize = 0
-		for _, f := range p.Fields {
-			p.MinSize += f.Plan.MinSize
-			p.HasRefs = p.HasRefs || f.Plan.HasRefs
-			p.Depth = max(p.Depth, f.Plan.Depth)
+		pl.MinSize = 0
+		for _, f := range pl.Fields {
+			pl.MinSize += f.Plan.MinSize
+			pl.HasRefs = pl.HasRefs || f.Plan.HasRefs
+			pl.Depth = max(pl.Depth, f.Plan.Depth)
 		}
-		p.Depth++
-		p.IsMessage = p.HasMessageFields() && HasMessageCode(p.Type)
+		pl.Depth++
+		pl.IsMessage = pl.HasMessageFields() && HasMessageCode(pl.Type)
 	case Pointer, Slice, Map, Interface, Function, Chan, UnsafePointer, Refused:
-		p.MinSize, p.HasRefs = 1, true
+		pl.MinSize, pl.HasRefs = 1, true
 	case Opaque:
-		p.MinSize, p.HasRefs = 1, p.Encoding.Check != nil
+		pl.MinSize = 1
+		pl.HasRefs = pl.Encoding.Check != nil // the walk must call Check
 	default:
-		p.MinSize = 1
+		pl.MinSize = 1
 	}
 }
 
@@ -630,7 +653,7 @@ func namedID(n *types.Named) string {
 	return id + "[" + strings.Join(args, ",") + "]"
 }
 
-// UnnamedID is typeID for a plan that was built from a reflect type.
+// UnnamedID is typeID for the plan of an unnamed type whose components have their ids.
 func UnnamedID(p *Plan) string {
 	switch p.Kind {
 	case Pointer:
@@ -651,11 +674,11 @@ func UnnamedID(p *Plan) string {
 		if p.Type == AnyType {
 			return "any"
 		}
+		return p.Type.String()
 	case Function, Chan:
-	default:
-		return KindNames[p.Kind]
+		return p.Type.String()
 	}
-	return p.Type.String()
+	return KindNames[p.Kind]
 }
 
 // StructID builds the id of an unnamed struct type.

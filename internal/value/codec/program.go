@@ -21,7 +21,8 @@ type ProgramEngine interface {
 	Warn(text string)
 }
 
-// WarnOfFirstField warns that the references to a struct that was empty no longer share anything.
+// WarnOfFirstField warns about a struct that was stored without fields and has some now. The
+// references to it no longer share anything.
 func WarnOfFirstField(program ProgramEngine, pl *Plan) {
 	program.Warn(DeclaredName(pl.ID) + " was stored without fields, so each pointer to it and each slice of it gets its own values: " +
 		"if some of them must be equal, such as the keys of a map, set them again")
@@ -38,18 +39,20 @@ func (t CompiledType) String() string { return t.Plan.ID }
 // LibraryPlan returns the plan of a type that cells can import. Unlike the plan from PlanOfReflect,
 // it can store a recursive type of gonum.
 func LibraryPlan(rt reflect.Type) *Plan {
-	p := PlanOfReflect(rt)
-	if IsStdPackage(p.Pkg) {
-		return p
+	pl := PlanOfReflect(rt)
+	if IsStdPackage(pl.Pkg) {
+		return pl
 	}
-	list := p.SingleTable().Plans
-	i := slices.IndexFunc(list, func(part *Plan) bool { return part.ID == recursiveID })
-	if i < 0 || namedWithin(list[i].Type) == nil {
-		return p
+	// PlanOfReflect refuses an unnamed type that it meets again before a name has ended the
+	// recursion. If there is such a type, plan again, beginning with the named type behind it.
+	plans := pl.SingleTable().Plans
+	i := slices.IndexFunc(plans, func(part *Plan) bool { return part.ID == recursiveID })
+	if i < 0 || namedWithin(plans[i].Type) == nil {
+		return pl
 	}
 	b := planBuilder{memo: map[planKey]*Plan{}, extended: true}
-	b.ofReflect(namedWithin(list[i].Type)) // first, because its name ends the recursion
-	p = b.ofReflect(rt)
+	b.ofReflect(namedWithin(plans[i].Type))
+	pl = b.ofReflect(rt)
 	FinishAll(b.memo)
-	return p
+	return pl
 }

@@ -41,21 +41,21 @@ func (r *Reader) Bool() bool {
 
 // Uint reads an unsigned varint.
 func (r *Reader) Uint() uint64 {
-	n, k := binary.Uvarint(r.Data[r.Offset:])
-	if k <= 0 {
+	n, size := binary.Uvarint(r.Data[r.Offset:])
+	if size <= 0 {
 		r.Fail("bad integer")
 	}
-	r.Offset += k
+	r.Offset += size
 	return n
 }
 
 // Varint reads a signed varint.
 func (r *Reader) Varint() int64 {
-	n, k := binary.Varint(r.Data[r.Offset:])
-	if k <= 0 {
+	n, size := binary.Varint(r.Data[r.Offset:])
+	if size <= 0 {
 		r.Fail("bad integer")
 	}
-	r.Offset += k
+	r.Offset += size
 	return n
 }
 

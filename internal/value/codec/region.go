@@ -8,9 +8,13 @@ import (
 	"unsafe"
 )
 
-// This file finds the region that has an address. A large variable has millions of regions, and
-// each look at one misses the processor's caches. So the lists here repeat the addresses, and
-// searches look only at the region that they find.
+// This file keeps the regions of a Graph. During the walk, a regionSet finds the regions that were
+// already seen. Afterwards mergeRegions drops the regions that lie inside others, and the rest
+// become the objects of units. For each reference, the writer then asks regionAt for its object,
+// and stepsTo for the way into that object.
+//
+// A large variable has millions of regions, and each access to one misses the processor's caches.
+// So the lists here repeat the addresses, and searches read only the region that they find.
 
 // region is a piece of memory that values refer to: a root variable, the target of a pointer, the
 // array behind a slice, or a map.
@@ -19,14 +23,20 @@ type region struct {
 	plan   *Plan   // type of an element, or of the map
 	parent *region // region with the first reference to this one, for error messages
 	count  int     // number of elements: 1 for a single value, the capacity for an array
-	id     int32   // number of the object in its unit; -1 before it is mentioned
+	id     int32   // number of the object in its unit; unnumbered before it is mentioned
 	owner  int32   // index of a root that refers to the region, directly or not
 	form   Form
 
-	isRoot  bool // the variable with the index owner
-	isInner bool // mergeRegions has found it inside another region
-	keyRefs bool // a map whose keys contain references
+	isRoot     bool // the variable with the index owner
+	isInner    bool // mergeRegions has found it inside another region
+	hasRefKeys bool // a map whose keys contain references
 }
+
+// unnumbered is the id of a region that no writer has mentioned yet.
+const unnumbered = -1
+
+// noSlice takes the place of a slice's capacity where a reference is a pointer.
+const noSlice = 0
 
 func (r *region) size() uintptr { return r.plan.Size * uintptr(r.count) }
 func (r *region) end() uintptr  { return uintptr(r.addr) + r.size() }
@@ -39,20 +49,20 @@ type regionKey struct {
 	form Form
 }
 
-// keyOf returns the key of the value at p, or of the array of n values at p if n > 0.
-func keyOf(p unsafe.Pointer, elem *Plan, n int) regionKey {
-	if n == 0 {
-		return regionKey{uintptr(p), elem, FormSingle}
+// keyOf returns the key of the value at p, or for a slice the key of its array of sliceCap values.
+func keyOf(p unsafe.Pointer, elem *Plan, sliceCap int) regionKey {
+	if sliceCap == noSlice {
+		return regionKey{addr: uintptr(p), plan: elem, form: FormSingle}
 	}
 	// The address after the last element could belong to the next object in memory.
-	return regionKey{uintptr(p) + uintptr(n-1)*elem.Size, elem, FormArray}
+	return regionKey{addr: uintptr(p) + uintptr(sliceCap-1)*elem.Size, plan: elem, form: FormArray}
 }
 
 func keyOfMap(m unsafe.Pointer) regionKey { return regionKey{addr: uintptr(m), form: FormMap} }
 
-// located is a region with an address.
+// located is a region with a copy of its address, which can be compared without reading the region.
 type located struct {
-	at uintptr
+	address uintptr
 	*region
 }
 
@@ -63,8 +73,9 @@ type regionSet struct {
 	count int
 }
 
-// home returns the first slot for an address. The factor is 2⁶⁴ divided by the golden ratio.
-func (s *regionSet) home(addr uintptr) int {
+// firstSlot returns the slot at which the search for an address begins. It uses Fibonacci hashing,
+// whose factor is 2⁶⁴ divided by the golden ratio.
+func (s *regionSet) firstSlot(addr uintptr) int {
 	slot, _ := bits.Mul64(uint64(addr)*0x9e3779b97f4a7c15, uint64(len(s.slots)))
 	return int(slot)
 }
@@ -76,9 +87,9 @@ func (s *regionSet) find(k regionKey) *region {
 	if s.count == 0 {
 		return nil
 	}
-	for i := s.home(k.addr); s.slots[i].region != nil; i = s.next(i) {
+	for i := s.firstSlot(k.addr); s.slots[i].region != nil; i = s.next(i) {
 		r := s.slots[i]
-		if r.at != k.addr || r.form != k.form {
+		if r.address != k.addr || r.form != k.form {
 			continue
 		}
 		if k.form == FormMap || r.plan.ID == k.plan.ID {
@@ -92,7 +103,7 @@ func (s *regionSet) find(k regionKey) *region {
 func (s *regionSet) add(k regionKey, r *region) {
 	const minSlots = 4
 	s.count++
-	if old := s.slots; s.count > len(old)/4*3 {
+	if old := s.slots; s.count > len(old)/4*3 { // more than three quarters are full
 		s.slots = make([]located, max(2*len(old), minSlots))
 		for _, moved := range old {
 			if moved.region != nil {
@@ -100,11 +111,11 @@ func (s *regionSet) add(k regionKey, r *region) {
 			}
 		}
 	}
-	s.put(located{k.addr, r})
+	s.put(located{address: k.addr, region: r})
 }
 
 func (s *regionSet) put(r located) {
-	i := s.home(r.at)
+	i := s.firstSlot(r.address)
 	for s.slots[i].region != nil {
 		i = s.next(i)
 	}
@@ -115,40 +126,41 @@ func (s *regionSet) put(r located) {
 // It joins the groups of roots that share a region.
 func (g *Graph) mergeRegions() error {
 	for i, r := range g.memory {
-		g.memory[i].at = uintptr(r.addr) // only now, because an array can grow at its start
+		g.memory[i].address = uintptr(r.addr) // only now, because an array can grow at its start
 	}
 	if len(g.memory) < 2 {
 		return nil
 	}
 	slices.SortFunc(g.memory, outerFirst)
-	out := g.memory[:1]
+	kept := g.memory[:1]
 	for _, r := range g.memory[1:] {
-		l := out[len(out)-1] // the last region that is kept
-		if r.at >= l.end() {
-			out = append(out, r)
+		last := kept[len(kept)-1]
+		if r.address >= last.end() {
+			kept = append(kept, r)
 			continue
 		}
-		g.current, r.isInner = r.region, true
-		// The two regions overlap. r must lie inside l, or continue the same array.
-		if r.isRoot || (r.end() > l.end() && !extendArray(l.region, r.region)) {
-			return g.refuse("in the same memory as another variable or value of type %s", l.plan.ID)
+		g.current = r.region // for the path of a refusal
+		r.isInner = true
+		// The two regions overlap. r must lie inside last, or continue the same array.
+		if r.isRoot || (r.end() > last.end() && !extendArray(last.region, r.region)) {
+			return g.refuse("in the same memory as another variable or value of type %s", last.plan.ID)
 		}
-		g.groups.Join(l.owner, r.owner)
+		g.groups.Join(last.owner, r.owner)
 	}
-	g.memory = out
+	g.memory = kept
 	return nil
 }
 
 // outerFirst orders regions by address. A region comes before the regions that it contains.
 func outerFirst(a, b located) int {
-	if a.at != b.at {
-		return cmp.Compare(a.at, b.at)
+	if a.address != b.address {
+		return cmp.Compare(a.address, b.address)
 	}
 	return cmp.Or(
 		cmp.Compare(b.size(), a.size()),
-		cmp.Compare(b.rootIndex(), a.rootIndex()),
-		cmp.Compare(b.nesting(), a.nesting()),
-		cmp.Compare(a.form, b.form),
+		cmp.Compare(b.rootIndex(), a.rootIndex()), // a root must stay an object of its own
+		cmp.Compare(b.nesting(), a.nesting()),     // a struct contains its only field
+		cmp.Compare(a.form, b.form),               // the rest only makes the order the same in every process
 		cmp.Compare(a.plan.ID, b.plan.ID),
 	)
 }
@@ -165,26 +177,28 @@ func (r *region) rootIndex() int32 {
 // adds one level.
 func (r *region) nesting() int { return r.plan.Depth + int(r.form) }
 
-// extendArray extends l to the end of r if both belong to one array. Otherwise it reports false.
-func extendArray(l, r *region) bool {
-	if l.isRoot {
+// extendArray extends the first region to the end of the second one if both belong to one array.
+// Otherwise it reports false.
+func extendArray(first, second *region) bool {
+	if first.isRoot {
 		return false
 	}
-	le, _ := l.asArray()
-	re, _ := r.asArray()
-	if !sameType(le, re) || le.Size == 0 || (uintptr(r.addr)-uintptr(l.addr))%le.Size != 0 {
+	elem := first.elemType()
+	offset := uintptr(second.addr) - uintptr(first.addr)
+	if !sameType(elem, second.elemType()) || elem.Size == 0 || offset%elem.Size != 0 {
 		return false
 	}
-	l.form, l.count, l.plan = FormArray, int((r.end()-uintptr(l.addr))/le.Size), le
+	first.count = int((second.end() - uintptr(first.addr)) / elem.Size)
+	first.form, first.plan = FormArray, elem
 	return true
 }
 
-// asArray returns the element type and length of a region as an array.
-func (r *region) asArray() (*Plan, int) {
+// elemType returns the type of a region's elements if the region is seen as an array.
+func (r *region) elemType() *Plan {
 	if r.form == FormSingle && r.plan.Kind == Array {
-		return r.plan.Elem, r.plan.Len
+		return r.plan.Elem
 	}
-	return r.plan, r.count
+	return r.plan
 }
 
 // sameType reports whether a reference to type b may point to memory of type a.
@@ -192,18 +206,20 @@ func sameType(a, b *Plan) bool {
 	return a == b || ((a.ID == b.ID || a.Type == b.Type) && a.Size == b.Size)
 }
 
-// regionAt returns the outermost region that contains the value at p, or nil. elem and n are as for
-// keyOf.
-func (g *Graph) regionAt(p unsafe.Pointer, elem *Plan, n int) *region {
-	if g.known != nil {
-		if r := g.knownRegion(p); r != nil {
+// regionAt returns the outermost region that contains the value at p, or nil. elem and sliceCap are
+// as for keyOf.
+func (g *Graph) regionAt(p unsafe.Pointer, elem *Plan, sliceCap int) *region {
+	if g.index != nil {
+		if r := g.indexedRegion(p); r != nil {
 			return r
 		}
 	}
-	if r := g.byKey.find(keyOf(p, elem, n)); r != nil && !r.isInner && r.contains(p) {
+	if r := g.byKey.find(keyOf(p, elem, sliceCap)); r != nil && !r.isInner && r.contains(p) {
 		return r
 	}
-	i := sort.Search(len(g.memory), func(i int) bool { return g.memory[i].at > uintptr(p) }) - 1
+	// The value lies inside another region or in a root: find the last region that begins at or
+	// before p.
+	i := sort.Search(len(g.memory), func(i int) bool { return g.memory[i].address > uintptr(p) }) - 1
 	if i < 0 || !g.memory[i].contains(p) {
 		return nil
 	}
@@ -214,51 +230,52 @@ func (r *region) contains(p unsafe.Pointer) bool {
 	return uintptr(p) >= uintptr(r.addr) && uintptr(p) < r.end()
 }
 
-// stepsTo returns the steps from the start of region r to the value of type target at p. A step
-// is the index of an element or field. If n > 0, the value is the first of n elements of one
-// array.
-func stepsTo(r *region, p unsafe.Pointer, target *Plan, n int) ([]int, bool) {
-	off := uintptr(p) - uintptr(r.addr)
+// stepsTo returns the steps from the start of region r to the value of type target at p. A step is
+// the index of an element or field. For a slice, the value is the first of sliceCap elements of one
+// array. stepsTo reports false if the region has no such value at p.
+func stepsTo(r *region, p unsafe.Pointer, target *Plan, sliceCap int) ([]int, bool) {
 	var path []int
-	cur, count := r.plan, 0 // if count > 0, cur is the element type of an array with count elements
+	current := r.plan                      // the type of the value that the steps have reached
+	offset := uintptr(p) - uintptr(r.addr) // from the start of that value to p
+	arrayLen := 0                          // if positive, that value is the first of so many elements, and an index comes next
 	if r.form == FormArray {
-		count = r.count
+		arrayLen = r.count
 	}
 	for {
-		if count > 0 {
-			if cur.Size == 0 {
+		if arrayLen > 0 {
+			if current.Size == 0 {
 				return nil, false
 			}
-			i := int(off / cur.Size)
-			off %= cur.Size
+			i := int(offset / current.Size)
+			offset %= current.Size
 			path = append(path, i)
-			if off == 0 && n > 0 && sameType(cur, target) && i+n <= count {
+			if offset == 0 && sliceCap != noSlice && sameType(current, target) && i+sliceCap <= arrayLen {
 				return path, true
 			}
 			// A pointer to an array can lead to consecutive elements of a longer array.
-			if off == 0 && n == 0 && target.Kind == Array && sameType(cur, target.Elem) && i+target.Len <= count {
+			if offset == 0 && sliceCap == noSlice && target.Kind == Array && sameType(current, target.Elem) && i+target.Len <= arrayLen {
 				return path, true
 			}
-			count = 0
+			arrayLen = 0
 		}
-		if off == 0 && n == 0 && sameType(cur, target) {
+		if offset == 0 && sliceCap == noSlice && sameType(current, target) {
 			return path, true
 		}
-		switch cur.Kind {
+		switch current.Kind {
 		case Array:
-			cur, count = cur.Elem, cur.Len
+			current, arrayLen = current.Elem, current.Len
 		case Struct:
-			i := fieldAt(cur, off)
+			i := fieldAt(current, offset)
 			if i < 0 {
 				return nil, false
 			}
 			path = append(path, i)
-			off -= cur.Fields[i].Offset
-			cur = cur.Fields[i].Plan
+			offset -= current.Fields[i].Offset
+			current = current.Fields[i].Plan
 		default:
 			return nil, false
 		}
-		if count == 0 && cur.Size == 0 {
+		if arrayLen == 0 && current.Size == 0 {
 			return nil, false
 		}
 	}

@@ -7,8 +7,8 @@ import (
 
 // SingleOptions are the options of EncodeSingle.
 type SingleOptions struct {
-	Limits          Limits            // with their defaults
-	Adapt           func(*Plan) *Plan // returns the plan that encodes the value, or the content of one of its interfaces
+	Limits          Limits            // no field may be zero: see WithDefaults
+	Adapt           func(*Plan) *Plan // replaces the plan of the value and of the content of each interface; required
 	AllowUnfindable bool              // interfaces may hold types that a decoder cannot find
 }
 
@@ -24,10 +24,13 @@ func EncodeSingle(v reflect.Value, opt SingleOptions) ([]byte, error) {
 	if data, ok := encodeFlat(pl, root.UnsafePointer(), opt.Limits); ok {
 		return data, nil
 	}
+	// The root has no static type and no name, so it is added to an empty graph by hand.
 	g := newGraph(Codec{Limits: opt.Limits, ClipSlices: true}, nil, nil)
-	g.allowUnfindable, g.adapt = opt.AllowUnfindable, opt.Adapt
-	g.roots = []*region{{addr: root.UnsafePointer(), plan: pl, count: 1, id: -1, isRoot: true}}
-	g.names, g.groups = []string{""}, NewGroups(1)
+	g.allowUnfindable = opt.AllowUnfindable
+	g.adapt = opt.Adapt
+	g.roots = []*region{{addr: root.UnsafePointer(), plan: pl, count: 1, id: unnumbered, isRoot: true}}
+	g.names = []string{""}
+	g.groups = NewGroups(1)
 	if err := g.walk(); err != nil {
 		return nil, err
 	}
@@ -41,8 +44,8 @@ func EncodeSingle(v reflect.Value, opt SingleOptions) ([]byte, error) {
 // encodeFlat encodes a value without references, or a slice of such values, in a single buffer. It
 // reports false for other values and after an error.
 func encodeFlat(pl *Plan, p unsafe.Pointer, lim Limits) ([]byte, bool) {
-	const framing = 64 // more than the bytes between the header and the elements
-	elem, s := pl, sliceLayout{data: p, len: 1}
+	const framing = 64                          // more than the bytes between the header and the elements
+	elem, s := pl, sliceLayout{data: p, len: 1} // a single value is like a slice of one element
 	if pl.Kind == Slice {
 		elem, s = pl.Elem, *(*sliceLayout)(p)
 	}
@@ -71,7 +74,7 @@ func (w *writer) beginFlat(pl *Plan, n int) {
 	w.uint(1)
 	w.out = AppendObject(w.out, table, pl.Elem, FormArray, n)
 	w.sliceExtent(TagWhole, sliceLayout{len: n, cap: n})
-	w.uint(1)
+	w.uint(1) // the number of the array, after the root
 }
 
 // EncodeInPlace returns the unit of a slice in two parts, of which the second is the memory of the
@@ -81,13 +84,13 @@ func EncodeInPlace(v reflect.Value) (beginning, elements []byte) {
 	if v.Kind() != reflect.Slice || v.Type().Name() != "" || v.Len() == 0 || !littleEndian {
 		return nil, nil
 	}
-	number := v.Type().Elem()
-	for number.Kind() == reflect.Array && number.Name() == "" && number.Len() > 0 {
-		number = number.Elem()
+	scalar := v.Type().Elem()
+	for scalar.Kind() == reflect.Array && scalar.Name() == "" && scalar.Len() > 0 {
+		scalar = scalar.Elem()
 	}
-	switch number.Kind() {
+	switch scalar.Kind() {
 	case reflect.Int8, reflect.Uint8, reflect.Float32, reflect.Float64, reflect.Complex64, reflect.Complex128:
-		if number.PkgPath() == "" {
+		if scalar.PkgPath() == "" { // a predeclared type
 			var w writer
 			w.beginFlat(PlanOfReflect(v.Type()), v.Len())
 			return w.out, unsafe.Slice((*byte)(v.UnsafePointer()), v.Len()*int(v.Type().Elem().Size()))

@@ -33,6 +33,11 @@ import (
 	celljson "farm/internal/base/text/celljson"
 )
 
+// This file decides how a struct of the standard library is stored. Its private fields can change
+// with any Go version, so useStdEncoding allows only three ways: field by field, if it has no
+// private fields or a table here lists it; through a special Encoding, as for time.Time; or through
+// its own methods, such as MarshalBinary. All other structs are refused.
+
 // Encoding is the encoding of a type that is not encoded field by field. The
 // functions get the address of a value of the type.
 type Encoding struct {
@@ -57,9 +62,10 @@ var fieldwiseTypes = map[reflect.Type]bool{
 	reflect.TypeFor[json.SyntaxError](): true,
 }
 
-// extendedTypes are further types that are encoded field by field. Release 0.1 refuses them, and
-// also describes them as refused inside the description of other types. Variables that contain no
-// values of these types keep that description, so that nodes of that release can read them.
+// extendedTypes are further types that are encoded field by field. Release 0.1 of farm refuses
+// them, and also describes them as refused inside the description of other types. Variables that
+// contain no values of these types keep that description, so that nodes of that release can read
+// them.
 var extendedTypes = func() map[reflect.Type]bool {
 	m := map[reflect.Type]bool{
 		reflect.TypeFor[bufio.Reader](): true, reflect.TypeFor[bufio.Writer](): true, reflect.TypeFor[bufio.Scanner](): true,
@@ -71,7 +77,8 @@ var extendedTypes = func() map[reflect.Type]bool {
 	for _, v := range privateTypeValues {
 		m[reflect.Indirect(reflect.ValueOf(v)).Type()] = true
 	}
-	// One pair list for each algorithm of Replacer.
+	// A Replacer keeps one of four private types in its field r. Each of these lists selects
+	// another.
 	for _, pairs := range [][]string{{"a", "b"}, {"a", "bc"}, {"ab", "c"}, {"ab", "c", "d", "e"}} {
 		r := strings.NewReplacer(pairs...)
 		r.Replace("") // the Replacer chooses its algorithm here
@@ -117,8 +124,9 @@ func IsStdPackage(pkg string) bool {
 	return stdRoots[first]
 }
 
-// useStdEncoding completes the plan of a standard library type that is not encoded field by
-// field. It reports false for all other types. Unless extended is set, it refuses extendedTypes.
+// useStdEncoding completes the plan of a standard library struct that is not encoded field by
+// field: it gives the plan an Encoding, or refuses the type. It reports false for all other types.
+// Unless extended is set, it refuses extendedTypes.
 func useStdEncoding(p *Plan, extended bool) bool {
 	if !IsStdPackage(p.Pkg) || p.Kind != Struct || fieldwiseTypes[p.Type] {
 		return false
@@ -131,15 +139,15 @@ func useStdEncoding(p *Plan, extended bool) bool {
 	if extended && isExtended {
 		return false
 	}
-	if o := opaques[p.Type]; o != nil {
-		p.Kind, p.Encoding = Opaque, o
+	if enc := specialEncodings[p.Type]; enc != nil {
+		p.Kind, p.Encoding = Opaque, enc
 		return true
 	}
 	if !HasPrivate(p.Type) {
 		return false
 	}
-	if o := methodEncoding(p.Type); o != nil {
-		p.Kind, p.Encoding = Opaque, o
+	if enc := methodEncoding(p.Type); enc != nil {
+		p.Kind, p.Encoding = Opaque, enc
 		return true
 	}
 	p.Kind, p.Reason = Refused, "a "+p.Type.String()+", which has private state and no binary encoding"
@@ -156,8 +164,8 @@ func HasPrivate(rt reflect.Type) bool {
 	return false
 }
 
-// opaques has the types with a special encoding.
-var opaques = map[reflect.Type]*Encoding{
+// specialEncodings has the types with a special encoding.
+var specialEncodings = map[reflect.Type]*Encoding{
 	reflect.TypeFor[time.Time](): {
 		Encode: func(p unsafe.Pointer) ([]byte, error) { return encodeTime(*(*time.Time)(p)) },
 		Decode: func(p unsafe.Pointer, b []byte) (err error) {
@@ -186,20 +194,24 @@ var opaques = map[reflect.Type]*Encoding{
 			return nil
 		},
 	},
-	reflect.TypeFor[regexp.Regexp](): func() *Encoding {
-		o := methodEncoding(reflect.TypeFor[regexp.Regexp]())
-		longest, ok := reflect.TypeFor[regexp.Regexp]().FieldByName("longest")
-		o.Check = func(p unsafe.Pointer) string {
-			if !ok || *(*bool)(unsafe.Add(p, longest.Offset)) {
-				return "a regexp.Regexp made by CompilePOSIX or Longest, which its text does not show"
-			}
-			return ""
-		}
-		return o
-	}(),
+	reflect.TypeFor[regexp.Regexp]():  regexpEncoding(),
 	reflect.TypeFor[sync.Mutex]():     lockEncoding(reflect.TypeFor[sync.Mutex](), "a locked sync.Mutex", RemedyUnlock),
 	reflect.TypeFor[sync.RWMutex]():   lockEncoding(reflect.TypeFor[sync.RWMutex](), "a locked sync.RWMutex", RemedyUnlock),
 	reflect.TypeFor[sync.WaitGroup](): lockEncoding(reflect.TypeFor[sync.WaitGroup](), "a sync.WaitGroup in use", "wait for it before the cell ends"),
+}
+
+// regexpEncoding returns the encoding of a Regexp, which is its text. The text does not show
+// whether the Regexp prefers the longest match, so the encoding refuses one that does.
+func regexpEncoding() *Encoding {
+	enc := methodEncoding(reflect.TypeFor[regexp.Regexp]())
+	longest, ok := reflect.TypeFor[regexp.Regexp]().FieldByName("longest")
+	enc.Check = func(p unsafe.Pointer) string {
+		if !ok || *(*bool)(unsafe.Add(p, longest.Offset)) {
+			return "a regexp.Regexp made by CompilePOSIX or Longest, which its text does not show"
+		}
+		return ""
+	}
+	return enc
 }
 
 // setBuilder sets the text of a Builder. A Builder remembers its address when it is written to, and
@@ -259,7 +271,7 @@ func lockInUse(rt reflect.Type, p unsafe.Pointer) bool {
 		m.Unlock()
 		return false
 	}
-	return !reflect.NewAt(rt, p).Elem().IsZero()
+	return !reflect.NewAt(rt, p).Elem().IsZero() // a WaitGroup
 }
 
 type gobEncoder interface{ GobEncode() ([]byte, error) }
@@ -268,45 +280,47 @@ type gobDecoder interface{ GobDecode([]byte) error }
 // methodEncoding returns the encoding that a type's own methods define, or nil if it has no such
 // methods.
 func methodEncoding(rt reflect.Type) *Encoding {
-	pt := reflect.PointerTo(rt)
-	at := func(p unsafe.Pointer) any { return reflect.NewAt(rt, p).Interface() }
-	o := &Encoding{
+	pointerType := reflect.PointerTo(rt)
+	pointerAt := func(p unsafe.Pointer) any { return reflect.NewAt(rt, p).Interface() }
+	enc := &Encoding{
 		ToJSON:   func(b []byte) (any, error) { return opaqueJSON(rt, b) },
-		FromJSON: func(p unsafe.Pointer, j []byte) error { return json.Unmarshal(j, at(p)) },
+		FromJSON: func(p unsafe.Pointer, j []byte) error { return json.Unmarshal(j, pointerAt(p)) },
 	}
-	has := func(ts ...reflect.Type) bool {
+	implements := func(ts ...reflect.Type) bool {
 		for _, t := range ts {
-			if !pt.Implements(t) {
+			if !pointerType.Implements(t) {
 				return false
 			}
 		}
 		return true
 	}
 	switch {
-	case has(reflect.TypeFor[encoding.BinaryMarshaler](), reflect.TypeFor[encoding.BinaryUnmarshaler]()):
-		o.Encode = func(p unsafe.Pointer) ([]byte, error) { return at(p).(encoding.BinaryMarshaler).MarshalBinary() }
-		o.Decode = func(p unsafe.Pointer, b []byte) error {
-			return at(p).(encoding.BinaryUnmarshaler).UnmarshalBinary(b)
+	case implements(reflect.TypeFor[encoding.BinaryMarshaler](), reflect.TypeFor[encoding.BinaryUnmarshaler]()):
+		enc.Encode = func(p unsafe.Pointer) ([]byte, error) { return pointerAt(p).(encoding.BinaryMarshaler).MarshalBinary() }
+		enc.Decode = func(p unsafe.Pointer, b []byte) error {
+			return pointerAt(p).(encoding.BinaryUnmarshaler).UnmarshalBinary(b)
 		}
-	case has(reflect.TypeFor[gobEncoder](), reflect.TypeFor[gobDecoder]()):
-		o.Encode = func(p unsafe.Pointer) ([]byte, error) { return at(p).(gobEncoder).GobEncode() }
-		o.Decode = func(p unsafe.Pointer, b []byte) error { return at(p).(gobDecoder).GobDecode(b) }
-	case has(reflect.TypeFor[encoding.TextMarshaler](), reflect.TypeFor[encoding.TextUnmarshaler]()):
-		o.Encode = func(p unsafe.Pointer) ([]byte, error) { return at(p).(encoding.TextMarshaler).MarshalText() }
-		o.Decode = func(p unsafe.Pointer, b []byte) error { return at(p).(encoding.TextUnmarshaler).UnmarshalText(b) }
+	case implements(reflect.TypeFor[gobEncoder](), reflect.TypeFor[gobDecoder]()):
+		enc.Encode = func(p unsafe.Pointer) ([]byte, error) { return pointerAt(p).(gobEncoder).GobEncode() }
+		enc.Decode = func(p unsafe.Pointer, b []byte) error { return pointerAt(p).(gobDecoder).GobDecode(b) }
+	case implements(reflect.TypeFor[encoding.TextMarshaler](), reflect.TypeFor[encoding.TextUnmarshaler]()):
+		enc.Encode = func(p unsafe.Pointer) ([]byte, error) { return pointerAt(p).(encoding.TextMarshaler).MarshalText() }
+		enc.Decode = func(p unsafe.Pointer, b []byte) error {
+			return pointerAt(p).(encoding.TextUnmarshaler).UnmarshalText(b)
+		}
 	default:
 		return nil
 	}
-	decode := o.Decode
-	o.Decode = func(p unsafe.Pointer, b []byte) (err error) {
+	decode := enc.Decode
+	enc.Decode = func(p unsafe.Pointer, b []byte) (err error) {
 		defer func() { // decoders of the standard library can panic on hostile bytes
 			if r := recover(); r != nil {
 				err = fmt.Errorf("%v: %v", rt, r)
 			}
 		}()
-		return decode(p, append([]byte(nil), b...))
+		return decode(p, append([]byte(nil), b...)) // a copy, because the method could keep the bytes
 	}
-	return o
+	return enc
 }
 
 // opaqueJSON decodes a value of a type with an encoding of its own and returns a value that has
@@ -333,11 +347,12 @@ func AppendString(b []byte, s string) []byte {
 	return append(b, s...)
 }
 
-func cutString(b []byte) (string, []byte, bool) {
-	n, k := binary.Uvarint(b)
-	if k <= 0 || n > uint64(len(b)-k) {
+// cutString decodes the string at the start of b, and returns the bytes after it.
+func cutString(b []byte) (s string, rest []byte, ok bool) {
+	n, size := binary.Uvarint(b)
+	if size <= 0 || n > uint64(len(b)-size) {
 		return "", nil, false
 	}
-	b = b[k:]
+	b = b[size:]
 	return string(b[:n]), b[n:], true
 }

@@ -19,7 +19,10 @@ import (
 	"unsafe"
 )
 
-// ErrorTypes returns further errors of the standard library that a decoding process finds by name,
+// This file lets variables hold the errors of the standard library. Some of these errors have a
+// field of the type reflect.Type or reflect.Value, so the file also has the encodings of those two.
+
+// ErrorTypes returns, by their ids, the error types of the standard library that StdTypes lacks,
 // and the types of their fields. They are encoded field by field, like extendedTypes. Releases that
 // lack this table report that they cannot find the types, unless their engine does.
 var ErrorTypes = sync.OnceValue(func() map[string]reflect.Type {
@@ -27,7 +30,8 @@ var ErrorTypes = sync.OnceValue(func() map[string]reflect.Type {
 		&json.UnmarshalTypeError{}, &json.InvalidUnmarshalError{}, &json.UnsupportedTypeError{}, &json.UnsupportedValueError{},
 		&json.MarshalerError{}, &url.Error{}, url.EscapeError(""), url.InvalidHostError(""), &syntax.Error{}, &fs.PathError{},
 		hex.InvalidByteError(0), flate.CorruptInputError(0),
-		errorOf(time.ParseDuration("")), errorOf(netip.ParseAddr("")), errorOf(netip.ParsePrefix("")), // private types
+		// These calls fail with errors of private types.
+		errorOf(time.ParseDuration("")), errorOf(netip.ParseAddr("")), errorOf(netip.ParsePrefix("")),
 		tar.NewWriter(io.Discard).WriteHeader(&tar.Header{Size: -1}),
 	}
 	m := map[string]reflect.Type{StoredID(reflectValue): reflectValue} // keeps addNamedTypes from adding the types of its fields
@@ -45,9 +49,10 @@ var (
 	reflectValue = reflect.TypeFor[reflect.Value]()
 )
 
-// A reflect.Type that denotes T is stored as the zero value of struct{ Of *T `json:"-"` }. So the
-// bytes describe T like any other type, and their JSON is {}, like that of a reflect.Type. The
-// struct does not implement reflect.Type, so a release without this rule refuses to decode it.
+// A reflect.Type that denotes T is stored as a sample, which is the zero value of
+// struct{ Of *T `json:"-"` }. So the bytes describe T like any other type, and their JSON is {},
+// like that of a reflect.Type. The struct does not implement reflect.Type, so a release without
+// this rule refuses to decode it.
 const (
 	sampleField = "Of"
 	sampleTag   = `json:"-"`

@@ -32,8 +32,9 @@ import (
 // errors that they wrap.
 var privateErrors = []error{errors.New(""), fmt.Errorf("%w", io.EOF), fmt.Errorf("%w%w", io.EOF, io.EOF), errors.Join(io.EOF)}
 
-// StdTypes are the named types of the standard library that interfaces may hold, because a
-// decoding process finds them by name.
+// StdTypes has, by their ids, the named types of the standard library that interfaces may hold,
+// because a decoding process finds them here. Its initializer also adds the types of privateErrors
+// to fieldwiseTypes.
 var StdTypes = func() map[string]reflect.Type {
 	m := map[string]reflect.Type{}
 	add := func(ts ...reflect.Type) {
@@ -103,7 +104,8 @@ func addNamedTypes(t reflect.Type, to map[string]reflect.Type) {
 // FindsType reports whether Decode finds a named type of the standard library without an engine.
 func FindsType(pkg, name string) bool { return StdTypes[pkg+"."+name] != nil }
 
-// The numbers whose digits package track hashes.
+// The types of big numbers. Their digits lie outside their own memory, so package track must hash
+// the digits to notice a change.
 var (
 	BigIntType = reflect.TypeFor[big.Int]()
 	BigRatType = reflect.TypeFor[big.Rat]()

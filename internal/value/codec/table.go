@@ -8,6 +8,10 @@ import (
 	"strings"
 )
 
+// This file has the types of a unit in their encoded form, whose format doc.go describes. A
+// TypeTable numbers plans and writes their descriptions. A Reader reads these as TypeDescs and
+// checks them, and a typeWriter prints them as Go source.
+
 // formatVersion is the first byte of every encoded unit.
 const formatVersion = 1
 
@@ -28,13 +32,13 @@ const namedFlag = 0x80 // set in the kind byte of a named type, after which pack
 // TypeTable is a list of numbered types with its encoding. Types are numbered in the order of
 // their first mention, depth first.
 type TypeTable struct {
-	Base  *TypeTable // table with the types before these, or nil
-	First int        // number of the first type of this table
-	index map[string]int
-	Plans []*Plan
-	Data  []byte
-	// Header of a unit whose single root has the first type: format version, number of roots,
-	// types, number of the root's type
+	Base  *TypeTable     // table with the types before these, or nil
+	First int            // number of the first type of this table
+	index map[string]int // the numbers by tableKey
+	Plans []*Plan        // Plans[i] has the number First+i
+	Data  []byte         // the descriptions of Plans
+	// Header is the static header of a unit whose single root has the first type. Only
+	// Plan.SingleTable sets it.
 	Header []byte
 }
 
@@ -99,8 +103,9 @@ func (t *TypeTable) number(pl *Plan) {
 	}
 }
 
+// appendType appends the description of a type whose components have their numbers.
 func (t *TypeTable) appendType(b []byte, pl *Plan) []byte {
-	ref := func(b []byte, p *Plan) []byte {
+	appendNumber := func(b []byte, p *Plan) []byte {
 		i, _ := t.Lookup(p)
 		return binary.AppendUvarint(b, uint64(i))
 	}
@@ -114,19 +119,19 @@ func (t *TypeTable) appendType(b []byte, pl *Plan) []byte {
 	switch pl.Kind {
 	case Array:
 		b = binary.AppendUvarint(b, uint64(pl.Len))
-		b = ref(b, pl.Elem)
+		b = appendNumber(b, pl.Elem)
 	case Slice, Pointer:
-		b = ref(b, pl.Elem)
+		b = appendNumber(b, pl.Elem)
 	case Map:
-		b = ref(b, pl.Key)
-		b = ref(b, pl.Elem)
+		b = appendNumber(b, pl.Key)
+		b = appendNumber(b, pl.Elem)
 	case Struct:
 		b = binary.AppendUvarint(b, uint64(len(pl.Fields)))
 		for _, f := range pl.Fields {
 			b = AppendString(b, f.Name)
 			b = AppendString(b, f.Tag)
 			b = AppendBool(b, f.Embedded)
-			b = ref(b, f.Plan)
+			b = appendNumber(b, f.Plan)
 		}
 	case Interface, Function, Chan, Refused:
 		b = AppendString(b, pl.ID)
@@ -147,7 +152,7 @@ func (pl *Plan) SingleTable() *TypeTable {
 	pl.tableOnce.Do(func() {
 		pl.table = NewTable(nil)
 		pl.table.Add(pl)
-		pl.table.Header = appendHeader(pl.table, []*Plan{pl})
+		pl.table.Header = encodeHeader(pl.table, []*Plan{pl})
 	})
 	return pl.table
 }
@@ -162,10 +167,12 @@ func TableOf(roots []*Plan) (t *TypeTable, header []byte) {
 	for _, pl := range roots {
 		t.Add(pl)
 	}
-	return t, appendHeader(t, roots)
+	return t, encodeHeader(t, roots)
 }
 
-func appendHeader(t *TypeTable, roots []*Plan) []byte {
+// encodeHeader returns the static header of a unit: the format version, the table, and the type
+// numbers of the roots.
+func encodeHeader(t *TypeTable, roots []*Plan) []byte {
 	b := []byte{formatVersion}
 	b = binary.AppendUvarint(b, uint64(len(roots)))
 	b = binary.AppendUvarint(b, uint64(len(t.Plans)))
@@ -200,7 +207,7 @@ type TypeDesc struct {
 	Fixed   bool // every encoded value has MinSize bytes
 	state   visitState
 
-	IsHeld bool // an interface holds a value of this type. UnitReader.IndexObjects finds that out
+	IsHeld bool // an interface holds a value of this type. Only UnitReader sets it
 }
 
 // FieldDesc is the description of a struct's field in encoded bytes.
@@ -224,57 +231,57 @@ func (r *Reader) ReadTypes(descs []TypeDesc, n int) []TypeDesc {
 
 func (r *Reader) readType() TypeDesc {
 	b := r.Byte()
-	d := TypeDesc{Kind: Kind(b &^ namedFlag)}
-	if d.Kind == Invalid || d.Kind >= kindEnd {
+	desc := TypeDesc{Kind: Kind(b &^ namedFlag)}
+	if desc.Kind == Invalid || desc.Kind >= kindEnd {
 		r.Fail("unknown kind of type")
 	}
 	if b&namedFlag != 0 {
-		d.Pkg, d.Name = r.Text(), r.Text()
-		if d.Name == "" {
+		desc.Pkg, desc.Name = r.Text(), r.Text()
+		if desc.Name == "" {
 			r.Fail("a named type without name")
 		}
 	}
-	switch d.Kind {
+	switch desc.Kind {
 	case Array:
-		d.Len = r.Int()
-		d.Elem = r.Int()
+		desc.Len = r.Int()
+		desc.Elem = r.Int()
 	case Slice, Pointer:
-		d.Elem = r.Int()
+		desc.Elem = r.Int()
 	case Map:
-		d.Key, d.Elem = r.Int(), r.Int()
+		desc.Key, desc.Elem = r.Int(), r.Int()
 	case Struct:
 		n := r.Count(4) // a field has at least four bytes
 		for range n {
-			d.Fields = append(d.Fields, FieldDesc{Name: r.Text(), Tag: r.Text(), Embedded: r.Bool(), Type: r.Int()})
+			desc.Fields = append(desc.Fields, FieldDesc{Name: r.Text(), Tag: r.Text(), Embedded: r.Bool(), Type: r.Int()})
 		}
 	case Interface, Function, Chan, Refused:
-		d.Text = r.Text()
-		if d.Text == "" {
+		desc.Text = r.Text()
+		if desc.Text == "" {
 			r.Fail("a type without text")
 		}
 	case Opaque:
-		if d.Name == "" {
+		if desc.Name == "" {
 			r.Fail("an opaque type without name")
 		}
 	}
-	return d
+	return desc
 }
 
 // checkTypes checks that all mentioned types exist and that no type contains itself in place. It
 // computes the least size of encoded values, which is limit+1 for all types that need more than
 // limit bytes.
 func (r *Reader) checkTypes(descs []TypeDesc, limit int) {
-	ok := func(i int) {
+	checkNumber := func(i int) {
 		if i >= len(descs) {
 			r.Fail("type number out of range")
 		}
 	}
 	for i := range descs {
-		d := &descs[i]
-		ok(d.Key)
-		ok(d.Elem)
-		for _, f := range d.Fields {
-			ok(f.Type)
+		desc := &descs[i]
+		checkNumber(desc.Key)
+		checkNumber(desc.Elem)
+		for _, f := range desc.Fields {
+			checkNumber(f.Type)
 		}
 	}
 	for i := range descs {
@@ -282,43 +289,43 @@ func (r *Reader) checkTypes(descs []TypeDesc, limit int) {
 	}
 }
 
-// leastSize returns the least size of an encoded value of type i, in bytes.
+// leastSize sets MinSize and Fixed in the description of type i, and returns MinSize.
 func (r *Reader) leastSize(descs []TypeDesc, i, depth, limit int) int {
-	d := &descs[i]
-	if d.state == visited {
-		return d.MinSize
+	desc := &descs[i]
+	if desc.state == visited {
+		return desc.MinSize
 	}
-	if d.state == visiting || depth > MaxTypeDepth {
+	if desc.state == visiting || depth > MaxTypeDepth {
 		r.Fail("a type that holds itself")
 	}
-	d.state = visiting
-	switch d.Kind {
+	desc.state = visiting
+	switch desc.Kind {
 	case Array:
-		e := r.leastSize(descs, d.Elem, depth+1, limit)
-		if e > 0 && d.Len > limit/e {
-			d.MinSize = limit + 1
+		elemSize := r.leastSize(descs, desc.Elem, depth+1, limit)
+		if elemSize > 0 && desc.Len > limit/elemSize {
+			desc.MinSize = limit + 1
 			break
 		}
-		d.MinSize, d.Fixed = d.Len*e, descs[d.Elem].Fixed
+		desc.MinSize, desc.Fixed = desc.Len*elemSize, descs[desc.Elem].Fixed
 	case Struct:
-		d.Fixed = true
-		for _, f := range d.Fields {
-			d.MinSize = min(d.MinSize+r.leastSize(descs, f.Type, depth+1, limit), limit+1)
-			d.Fixed = d.Fixed && descs[f.Type].Fixed
+		desc.Fixed = true
+		for _, f := range desc.Fields {
+			desc.MinSize = min(desc.MinSize+r.leastSize(descs, f.Type, depth+1, limit), limit+1)
+			desc.Fixed = desc.Fixed && descs[f.Type].Fixed
 		}
 	case Float32:
-		d.MinSize, d.Fixed = 4, true
+		desc.MinSize, desc.Fixed = 4, true
 	case Float64, Complex64:
-		d.MinSize, d.Fixed = 8, true
+		desc.MinSize, desc.Fixed = 8, true
 	case Complex128:
-		d.MinSize, d.Fixed = 16, true
+		desc.MinSize, desc.Fixed = 16, true
 	case Bool, Int8, Uint8:
-		d.MinSize, d.Fixed = 1, true
+		desc.MinSize, desc.Fixed = 1, true
 	default:
-		d.MinSize = 1
+		desc.MinSize = 1
 	}
-	d.state = visited
-	return d.MinSize
+	desc.state = visited
+	return desc.MinSize
 }
 
 // TypeString returns the type of root index as Go source, with package names in place of import
@@ -347,52 +354,54 @@ type typeWriter struct {
 	b     strings.Builder
 }
 
+// write writes the type with the number i.
 func (w *typeWriter) write(i int) {
 	if i < len(w.known) {
 		w.b.WriteString(ShortID(w.known[i]))
 		return
 	}
-	d := &w.descs[i-len(w.known)]
+	desc := &w.descs[i-len(w.known)]
 	switch {
 	case w.b.Len() > maxTypeID:
 		w.b.WriteString("...")
-	case d.Name != "" && d.Pkg != "":
-		w.b.WriteString(path.Base(d.Pkg) + "." + d.Name)
-	case d.Name != "":
-		w.b.WriteString(d.Name)
+	case desc.Name != "" && desc.Pkg != "":
+		w.b.WriteString(path.Base(desc.Pkg) + "." + desc.Name)
+	case desc.Name != "":
+		w.b.WriteString(desc.Name)
 	default:
-		w.unnamed(d)
+		w.unnamed(desc)
 	}
 }
 
-func (w *typeWriter) unnamed(d *TypeDesc) {
-	switch d.Kind {
+// unnamed writes a type without its name, as its underlying type.
+func (w *typeWriter) unnamed(desc *TypeDesc) {
+	switch desc.Kind {
 	case Array:
-		w.b.WriteString("[" + strconv.Itoa(d.Len) + "]")
-		w.write(d.Elem)
+		w.b.WriteString("[" + strconv.Itoa(desc.Len) + "]")
+		w.write(desc.Elem)
 	case Slice:
 		w.b.WriteString("[]")
-		w.write(d.Elem)
+		w.write(desc.Elem)
 	case Pointer:
 		w.b.WriteString("*")
-		w.write(d.Elem)
+		w.write(desc.Elem)
 	case Map:
 		w.b.WriteString("map[")
-		w.write(d.Key)
+		w.write(desc.Key)
 		w.b.WriteString("]")
-		w.write(d.Elem)
+		w.write(desc.Elem)
 	case Struct:
-		w.structType(d)
+		w.structType(desc)
 	case Interface, Function, Chan, Refused:
-		w.b.WriteString(d.Text)
+		w.b.WriteString(desc.Text)
 	default:
-		w.b.WriteString(KindNames[d.Kind])
+		w.b.WriteString(KindNames[desc.Kind])
 	}
 }
 
-func (w *typeWriter) structType(d *TypeDesc) {
+func (w *typeWriter) structType(desc *TypeDesc) {
 	w.b.WriteString("struct{")
-	for i, f := range d.Fields {
+	for i, f := range desc.Fields {
 		if i > 0 {
 			w.b.WriteString("; ")
 		}
@@ -411,7 +420,8 @@ func (w *typeWriter) structType(d *TypeDesc) {
 	w.b.WriteString("}")
 }
 
-// ShortID returns the id of a type for messages.
+// ShortID returns the id of a type for messages: cut to maxShownID bytes, and without all that
+// precedes the last slash.
 func ShortID(pl *Plan) string {
 	id := pl.ID
 	if len(id) > maxShownID {

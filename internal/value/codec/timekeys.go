@@ -40,12 +40,12 @@ func timeIn(key *Plan, p unsafe.Pointer) *time.Time {
 func twinNumber(t time.Time) int { return markOf(t.Location()).twin }
 
 // separateKey makes a decoded key differ from all keys in the map m. t points to the time inside
-// the key. If the map has that key, t gets a twin of its zone with a higher number than the
-// parameter after. separateKey returns the twin's number, or 0 if the key was new.
-func (d *decoder) separateKey(m, key reflect.Value, t *time.Time, after int) (twin int) {
+// the key. If the map has that key, t gets a twin of its zone, with a higher number than lastTwin.
+// separateKey returns the twin's number, or 0 if the key was new.
+func (d *decoder) separateKey(m, key reflect.Value, t *time.Time, lastTwin int) (twin int) {
 	original := *t
 	for m.MapIndex(key).IsValid() {
-		twin = max(twin, after) + 1
+		twin = max(twin, lastTwin) + 1
 		mark := markOfTime(original)
 		mark.twin = twin
 		loc := markedZone(original.Location(), mark)

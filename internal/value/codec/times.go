@@ -9,6 +9,12 @@ import (
 	"time"
 )
 
+// This file encodes a time.Time with its zone, and finds the zone again in another process. Go
+// compares times by the addresses of their zones, so zoneCache gives equal zones one
+// *time.Location. A local time must also encode to the same bytes again on a machine with another
+// local zone. Such a time gets a substitute zone, and markedZones remembers the stored kind and
+// name as a zoneMark.
+
 // Kinds of zones in encoded times.
 const (
 	zoneUTC   = 0
@@ -17,8 +23,11 @@ const (
 	zoneFixed = 3 // zone of time.FixedZone
 )
 
-// zoneAt is the offset of the kind of zone in an encoded time.
-const zoneAt = 12
+// Offsets in an encoded time, which begins with its seconds.
+const (
+	nanosOffset    = 8
+	zoneKindOffset = 12
+)
 
 // maxZoneName limits the name of a time zone in encoded times, in bytes.
 const maxZoneName = 255
@@ -35,8 +44,8 @@ func appendTime(b []byte, t time.Time) []byte {
 	if mark.kind == zoneUTC {
 		return b
 	}
-	abbr, off := t.Zone()
-	b = binary.BigEndian.AppendUint32(b, uint32(int32(off)))
+	abbr, offset := t.Zone()
+	b = binary.BigEndian.AppendUint32(b, uint32(int32(offset)))
 	b = AppendString(b, abbr)
 	return AppendString(b, mark.name)
 }
@@ -50,7 +59,7 @@ func encodeTime(t time.Time) ([]byte, error) {
 	if abbr, _ := t.Zone(); max(len(abbr), len(t.Location().String())) > maxZoneName {
 		return nil, fmt.Errorf("the name of its zone has more than %d bytes", maxZoneName)
 	}
-	if b[zoneAt] == zoneNamed {
+	if b[zoneKindOffset] == zoneNamed {
 		if _, err := namedZone(t.Location().String()); err != nil {
 			return nil, fmt.Errorf("%w: store the time in UTC", err)
 		}
@@ -77,56 +86,59 @@ func markOfTime(t time.Time) zoneMark {
 	if mark := markOf(loc); mark != (zoneMark{}) {
 		return mark
 	}
+	// A zone of time.FixedZone has its name as its abbreviation.
 	if abbr, _ := t.Zone(); loc.String() == abbr && isFixed(t) {
 		return zoneMark{kind: zoneFixed, name: abbr}
 	}
 	return zoneMark{kind: zoneNamed, name: loc.String()}
 }
 
-// marked has, with their zoneMarks, the zones that Decode has made in place of a zone that this
-// process cannot have, such as the local zone of another machine. Their times are encoded as they
+// markedZones has the zones that Decode has made in place of a zone that this process cannot have,
+// such as the local zone of another machine. Their times are encoded with the mark, and so as they
 // were decoded. No entry is ever removed.
-var marked = struct {
+var markedZones = struct {
 	sync.RWMutex
 	zones map[markedKey]*time.Location
 	marks map[*time.Location]zoneMark
 }{zones: map[markedKey]*time.Location{}, marks: map[*time.Location]zoneMark{}}
 
 type markedKey struct {
-	rules *time.Location
+	rules *time.Location // the zone of which the marked one is a copy
 	mark  zoneMark
 }
 
-// maxMarkedZones limits the entries of marked.
+// maxMarkedZones limits the entries of markedZones.
 const maxMarkedZones = 1 << 16
 
 // markOf returns the mark of a result of markedZone, and the zero mark for any other zone.
 func markOf(loc *time.Location) zoneMark {
-	marked.RLock()
-	defer marked.RUnlock()
-	return marked.marks[loc]
+	markedZones.RLock()
+	defer markedZones.RUnlock()
+	return markedZones.marks[loc]
 }
 
-// markedZone returns a copy of a zone that is encoded with a mark. It returns nil if there are too
-// many.
+// markedZone returns a copy of a zone whose times are encoded with the given mark. Equal arguments
+// give the same copy. It returns nil if there are too many copies.
 func markedZone(rules *time.Location, mark zoneMark) *time.Location {
-	marked.Lock()
-	defer marked.Unlock()
-	key := markedKey{rules, mark}
-	if marked.zones[key] == nil && len(marked.zones) < maxMarkedZones {
+	markedZones.Lock()
+	defer markedZones.Unlock()
+	key := markedKey{rules: rules, mark: mark}
+	if markedZones.zones[key] == nil && len(markedZones.zones) < maxMarkedZones {
 		_ = rules.String() // loads the rules of time.Local
 		loc := new(*rules)
-		marked.zones[key], marked.marks[loc] = loc, mark
+		markedZones.zones[key] = loc
+		markedZones.marks[loc] = mark
 	}
-	return marked.zones[key]
+	return markedZones.zones[key]
 }
 
 // isFixed reports whether a time's zone has the same offset and abbreviation at all times, as zones
 // of time.FixedZone have. It tests other seasons and distant years.
 func isFixed(t time.Time) bool {
-	abbr, off := t.Zone()
-	for _, u := range [...]time.Time{t.AddDate(0, 6, 0), t.AddDate(0, -6, 0), time.Unix(-1<<32, 0).In(t.Location()), time.Unix(1<<30, 0).In(t.Location())} {
-		if a, o := u.Zone(); a != abbr || o != off {
+	abbr, offset := t.Zone()
+	in1833, in2004 := time.Unix(-1<<32, 0).In(t.Location()), time.Unix(1<<30, 0).In(t.Location())
+	for _, probe := range [...]time.Time{t.AddDate(0, 6, 0), t.AddDate(0, -6, 0), in1833, in2004} {
+		if probeAbbr, probeOffset := probe.Zone(); probeAbbr != abbr || probeOffset != offset {
 			return false
 		}
 	}
@@ -139,50 +151,54 @@ func parseTime(b []byte) (time.Time, error) { return parseTimeIn(b, decodedZone)
 
 // ParseClock decodes a time with the offset with which it was encoded, on any machine.
 func ParseClock(b []byte) (time.Time, error) {
-	return parseTimeIn(b, func(_ time.Time, _ byte, off int, abbr, _ string) (*time.Location, error) {
-		return time.FixedZone(abbr, off), nil
+	return parseTimeIn(b, func(_ time.Time, _ byte, offset int, abbr, _ string) (*time.Location, error) {
+		return time.FixedZone(abbr, offset), nil
 	})
 }
 
-func parseTimeIn(b []byte, zoneOf func(t time.Time, zone byte, off int, abbr, name string) (*time.Location, error)) (time.Time, error) {
-	bad := errors.New("not an encoded time")
-	if len(b) <= zoneAt {
-		return time.Time{}, bad
+// zoneFinder returns the zone for an instant and the other parts of its encoding.
+type zoneFinder func(t time.Time, kind byte, offset int, abbr, name string) (*time.Location, error)
+
+// parseTimeIn decodes the result of appendTime.
+func parseTimeIn(b []byte, zoneOf zoneFinder) (time.Time, error) {
+	errInvalid := errors.New("not an encoded time")
+	if len(b) <= zoneKindOffset {
+		return time.Time{}, errInvalid
 	}
-	nano := binary.BigEndian.Uint32(b[8:]) // follows the 8 bytes of the seconds
+	nano := binary.BigEndian.Uint32(b[nanosOffset:])
 	if nano >= 1e9 {
-		return time.Time{}, bad
+		return time.Time{}, errInvalid
 	}
 	t := time.Unix(int64(binary.BigEndian.Uint64(b)), int64(nano))
-	zone, b := b[zoneAt], b[zoneAt+1:]
-	if zone == zoneUTC {
+	kind, b := b[zoneKindOffset], b[zoneKindOffset+1:]
+	if kind == zoneUTC {
 		if len(b) != 0 {
-			return time.Time{}, bad
+			return time.Time{}, errInvalid
 		}
 		return t.UTC(), nil
 	}
-	if zone > zoneFixed || len(b) < 4 {
-		return time.Time{}, bad
+	if kind > zoneFixed || len(b) < 4 {
+		return time.Time{}, errInvalid
 	}
-	off := int(int32(binary.BigEndian.Uint32(b)))
+	offset := int(int32(binary.BigEndian.Uint32(b)))
 	abbr, b, ok := cutString(b[4:])
 	if !ok || len(abbr) > maxZoneName {
-		return time.Time{}, bad
+		return time.Time{}, errInvalid
 	}
 	name, b, ok := cutString(b)
 	if !ok || len(b) != 0 || len(name) > maxZoneName {
-		return time.Time{}, bad
+		return time.Time{}, errInvalid
 	}
-	loc, err := zoneOf(t, zone, off, abbr, name)
+	loc, err := zoneOf(t, kind, offset, abbr, name)
 	if err != nil {
 		return time.Time{}, err
 	}
 	return t.In(loc), nil
 }
 
-// zones caches the zones made here. Equal zones thus have one *Location, and times compare equal
-// with ==.
-var zones = struct {
+// zoneCache caches the zones made here. Equal zones thus have one *Location, and times compare
+// equal with ==.
+var zoneCache = struct {
 	sync.Mutex
 	m map[string]*time.Location
 }{m: map[string]*time.Location{}}
@@ -191,18 +207,18 @@ var zones = struct {
 const maxZones = 4096
 
 // decodedZone returns the zone of an encoded time.
-func decodedZone(t time.Time, zone byte, off int, abbr, name string) (*time.Location, error) {
-	switch zone {
+func decodedZone(t time.Time, kind byte, offset int, abbr, name string) (*time.Location, error) {
+	switch kind {
 	case zoneLocal:
-		if a, o := t.Local().Zone(); a == abbr && o == off {
+		if localAbbr, localOffset := t.Local().Zone(); localAbbr == abbr && localOffset == offset {
 			return time.Local, nil
 		}
 		// The local zone differs on this machine. The time keeps its offset, and stays local for
 		// the machines where it fits.
-		fixed := fixedZone(abbr, off)
+		fixed := fixedZone(abbr, offset)
 		return cmp.Or(markedZone(fixed, zoneMark{kind: zoneLocal, name: name}), fixed), nil
 	case zoneFixed:
-		return fixedZone(name, off), nil
+		return fixedZone(name, offset), nil
 	}
 	return namedZone(name)
 }
@@ -219,8 +235,8 @@ func namedZone(name string) (*time.Location, error) {
 }
 
 // fixedZone returns a zone of time.FixedZone.
-func fixedZone(name string, off int) *time.Location {
-	loc, _ := cachedZone(fmt.Sprintf("%d %s", off, name), func() (*time.Location, error) { return time.FixedZone(name, off), nil })
+func fixedZone(name string, offset int) *time.Location {
+	loc, _ := cachedZone(fmt.Sprintf("%d %s", offset, name), func() (*time.Location, error) { return time.FixedZone(name, offset), nil })
 	return loc
 }
 
@@ -231,15 +247,15 @@ func AdoptZone(loc *time.Location) {
 		return
 	}
 	text := zoneText(loc)
-	usual, err := parseZone(text)
+	replaced, err := parseZone(text)
 	if text == "" || err != nil {
 		return
 	}
-	zones.Lock()
-	defer zones.Unlock()
-	for key, cached := range zones.m {
-		if cached == usual {
-			zones.m[key] = loc
+	zoneCache.Lock()
+	defer zoneCache.Unlock()
+	for key, cached := range zoneCache.m {
+		if cached == replaced {
+			zoneCache.m[key] = loc
 		}
 	}
 }
@@ -249,20 +265,20 @@ func IsZone(pl *Plan) bool {
 	return pl.Kind == Pointer && pl.Name == "" && pl.Elem.ID == "time.Location"
 }
 
-// cachedZone returns the cached zone for a key. It calls make if there is none.
-func cachedZone(key string, make func() (*time.Location, error)) (*time.Location, error) {
-	zones.Lock()
-	defer zones.Unlock()
-	if loc := zones.m[key]; loc != nil {
+// cachedZone returns the cached zone for a key. It calls load if there is none.
+func cachedZone(key string, load func() (*time.Location, error)) (*time.Location, error) {
+	zoneCache.Lock()
+	defer zoneCache.Unlock()
+	if loc := zoneCache.m[key]; loc != nil {
 		return loc, nil
 	}
-	loc, err := make()
+	loc, err := load()
 	if err != nil {
 		return nil, err
 	}
-	if len(zones.m) >= maxZones {
-		clear(zones.m)
+	if len(zoneCache.m) >= maxZones {
+		clear(zoneCache.m)
 	}
-	zones.m[key] = loc
+	zoneCache.m[key] = loc
 	return loc, nil
 }

@@ -19,153 +19,156 @@ func (e *ChangedError) Error() string { return "type " + e.Type + " has changed:
 // types.
 type oldTypePlanner struct {
 	r     *Reader
-	known []*Plan // plans of the first types; descs continues their numbering
+	known []*Plan // the types of the roots, which are already planned; descs continues their numbering
 	descs []TypeDesc
 	plans map[oldTypeKey]*Plan
 
-	inProgram bool // the engine is a program, which converts a unit if Decode refuses it
+	inProgram bool // the engine is a program, which has a slower conversion for the units that Decode refuses
 }
 
 // oldTypeKey identifies a pair of a described type and a current type.
 type oldTypeKey struct {
-	number int
-	now    *Plan
+	number  int
+	current *Plan
 }
 
 // oldRootPlans returns the plans that decode roots whose types the data describes in a previous
-// form. now has the plans of the current types.
-func (d *decoder) oldRootPlans(now []*Plan) []*Plan {
+// form. current has the plans of the roots' present types.
+func (d *decoder) oldRootPlans(current []*Plan) []*Plan {
 	r := Reader{Data: d.Data}
-	if r.Byte() != formatVersion || r.Count(1) != len(now) {
-		d.wrongType(now[0].ID)
+	if r.Byte() != formatVersion || r.Count(1) != len(current) { // the number of roots
+		d.failWrongType(current[0].ID)
 	}
 	descs := r.ReadTypes(nil, r.Int())
 	r.checkTypes(descs, len(r.Data))
-	e := oldTypePlanner{r: &r, descs: descs, plans: map[oldTypeKey]*Plan{}}
-	out := make([]*Plan, len(now))
-	for i, pl := range now {
-		n := r.Int()
-		if n >= len(descs) {
+	planner := oldTypePlanner{r: &r, descs: descs, plans: map[oldTypeKey]*Plan{}}
+	plans := make([]*Plan, len(current))
+	for i, pl := range current {
+		number := r.Int()
+		if number >= len(descs) {
 			r.Fail("type number out of range")
 		}
-		out[i] = e.plan(n, pl)
-		if out[i] == nil {
-			d.wrongType(pl.ID)
+		plans[i] = planner.plan(number, pl)
+		if plans[i] == nil {
+			d.failWrongType(pl.ID)
 		}
 	}
-	FinishAll(e.plans)
-	return out
+	FinishAll(planner.plans)
+	return plans
 }
 
-// plan returns the plan that decodes values of described type i into memory of the current type.
-// It returns nil if the two types have nothing in common.
-func (e *oldTypePlanner) plan(i int, now *Plan) *Plan {
-	if i < len(e.known) {
-		if e.needsConversion(i, now) || !(layouts{}).agree(e.known[i], now) {
+// plan returns the plan that decodes values of described type i into memory of the current type. It
+// returns nil if that is impossible, and panics with a *ChangedError if it can name the change.
+func (o *oldTypePlanner) plan(i int, current *Plan) *Plan {
+	if i < len(o.known) {
+		if o.needsConversion(i, current) || !(layouts{}).agree(o.known[i], current) {
 			return nil
 		}
-		return e.known[i]
+		return o.known[i]
 	}
-	i -= len(e.known)
-	if i >= len(e.descs) {
-		e.r.Fail("type number out of range")
+	i -= len(o.known)
+	if i >= len(o.descs) {
+		o.r.Fail("type number out of range")
 	}
-	d := &e.descs[i]
-	if p := e.plans[oldTypeKey{i, now}]; p != nil {
+	desc := &o.descs[i]
+	if p := o.plans[oldTypeKey{number: i, current: current}]; p != nil {
 		return p
 	}
-	p := &Plan{Kind: d.Kind, Pkg: d.Pkg, Name: d.Name, Type: now.Type, Static: now.Static, ID: now.ID, Len: now.Len,
-		Encoding: now.Encoding, Reason: now.Reason, standIn: now.standIn}
-	e.plans[oldTypeKey{i, now}] = p
+	p := &Plan{Kind: desc.Kind, Pkg: desc.Pkg, Name: desc.Name, Type: current.Type, Static: current.Static, ID: current.ID, Len: current.Len,
+		Encoding: current.Encoding, Reason: current.Reason, standIn: current.standIn}
+	o.plans[oldTypeKey{number: i, current: current}] = p
 	// A type with another name is another type.
-	if d.Pkg != now.Pkg || d.Name != now.Name {
+	if desc.Pkg != current.Pkg || desc.Name != current.Name {
 		return nil
 	}
-	if d.Kind == Refused { // no value of this type was stored
-		p.ID = d.Text
+	if desc.Kind == Refused { // no value of this type was stored
+		p.ID = desc.Text
 		return p
 	}
-	if d.Kind != now.Kind || (d.Kind == Array && d.Len != now.Len) {
-		return e.misfit(d, now)
+	if desc.Kind != current.Kind || (desc.Kind == Array && desc.Len != current.Len) {
+		return o.mismatch(desc, current)
 	}
-	if d.Kind == Struct {
-		e.matchFields(p, d, now)
+	if desc.Kind == Struct {
+		o.matchFields(p, desc, current)
 	}
-	if now.Elem != nil {
-		p.Elem = e.plan(d.Elem, now.Elem)
+	if current.Elem != nil {
+		p.Elem = o.plan(desc.Elem, current.Elem)
 		if p.Elem == nil {
-			return e.misfit(d, now)
+			return o.mismatch(desc, current)
 		}
 	}
-	if now.Key != nil {
-		p.Key = e.plan(d.Key, now.Key)
+	if current.Key != nil {
+		p.Key = o.plan(desc.Key, current.Key)
 		if p.Key == nil {
-			return e.misfit(d, now)
+			return o.mismatch(desc, current)
 		}
 	}
-	if d.Name == "" {
+	if desc.Name == "" {
 		p.ID = UnnamedID(p)
-		p.reshaped = d.Kind == Struct && p.ID != now.ID
+		p.reshaped = desc.Kind == Struct && p.ID != current.ID
 	}
 	return p
 }
 
-// misfit is the result of plan for a type whose form has changed. It panics with a *ChangedError if
-// the namespace declares the type. Otherwise it returns nil, so that an outer type reports the
+// mismatch is the result of plan for a type whose form has changed. It panics with a *ChangedError
+// if the namespace declares the type. Otherwise it returns nil, so that an outer type reports the
 // change.
-func (e *oldTypePlanner) misfit(d *TypeDesc, now *Plan) *Plan {
-	if d.Pkg == DeclaredPath {
-		w := typeWriter{known: e.known, descs: e.descs}
-		w.unnamed(d)
-		panic(&ChangedError{DeclaredName(now.ID), "it was " + DeclaredName(w.b.String())})
+func (o *oldTypePlanner) mismatch(desc *TypeDesc, current *Plan) *Plan {
+	if desc.Pkg == DeclaredPath {
+		w := typeWriter{known: o.known, descs: o.descs}
+		w.unnamed(desc)
+		panic(&ChangedError{Type: DeclaredName(current.ID), Reason: "it was " + DeclaredName(w.b.String())})
 	}
 	return nil
 }
 
-// needsConversion reports whether a program must convert a known type even if the layouts agree.
-// Otherwise a *float64 and a *Euros could share their target, which Encode would refuse at the end
-// of each call. A cell needs no such test: it gets the refusal of Encode before its change of the
-// types is stored, and so keeps its old types.
-func (e *oldTypePlanner) needsConversion(i int, now *Plan) bool {
-	return e.inProgram && e.known[i].ID != now.ID
+// needsConversion reports whether a known type must count as different from the current type, even
+// if their layouts agree. That holds in a program if their ids differ: otherwise a *float64 and a
+// *Euros could share their target, which Encode would refuse at the end of each call. A cell needs
+// no such test: it gets the refusal of Encode before its change of the types is stored, and so
+// keeps its old types.
+func (o *oldTypePlanner) needsConversion(i int, current *Plan) bool {
+	return o.inProgram && o.known[i].ID != current.ID
 }
 
 // fieldPlan is like plan for a field of a struct. If the stored type is a known struct, it may be
 // smaller than the field's present type, because the outer struct decides the size.
-func (e *oldTypePlanner) fieldPlan(i int, now *Plan) *Plan {
-	areStructs := i < len(e.known) && e.known[i].Kind == Struct && now.Kind == Struct
-	mayStay := areStructs && now.Name == "" && !e.needsConversion(i, now)
-	if mayStay && (layouts{}).fieldsAgree(e.known[i], now) {
-		return e.known[i]
+func (o *oldTypePlanner) fieldPlan(i int, current *Plan) *Plan {
+	areStructs := i < len(o.known) && o.known[i].Kind == Struct && current.Kind == Struct
+	mayStay := areStructs && current.Name == "" && !o.needsConversion(i, current)
+	if mayStay && (layouts{}).fieldsAgree(o.known[i], current) {
+		return o.known[i]
 	}
-	return e.plan(i, now)
+	return o.plan(i, current)
 }
 
-// matchFields finds the fields of the described struct in the current struct.
-func (e *oldTypePlanner) matchFields(p *Plan, d *TypeDesc, now *Plan) {
-	taken := make([]bool, len(now.Fields))
-	for _, f := range d.Fields {
-		at := -1
-		for i, g := range now.Fields {
-			if at < 0 && !taken[i] && g.Name == f.Name && g.Embedded == f.Embedded {
-				at = i
+// matchFields gives p the fields of the described struct, at their offsets in the current struct.
+func (o *oldTypePlanner) matchFields(p *Plan, desc *TypeDesc, current *Plan) {
+	taken := make([]bool, len(current.Fields)) // several fields can have the name _
+	for _, stored := range desc.Fields {
+		match := -1
+		for i, candidate := range current.Fields {
+			if !taken[i] && candidate.Name == stored.Name && candidate.Embedded == stored.Embedded {
+				match = i
+				break
 			}
 		}
-		if at < 0 {
-			panic(&ChangedError{DeclaredName(now.ID), "field " + f.Name + " is gone"})
+		if match < 0 {
+			panic(&ChangedError{Type: DeclaredName(current.ID), Reason: "field " + stored.Name + " is gone"})
 		}
-		taken[at] = true
-		pl := e.fieldPlan(f.Type, now.Fields[at].Plan)
-		if pl == nil {
-			w := typeWriter{known: e.known, descs: e.descs}
-			w.write(f.Type)
+		taken[match] = true
+		fieldPlan := o.fieldPlan(stored.Type, current.Fields[match].Plan)
+		if fieldPlan == nil {
+			w := typeWriter{known: o.known, descs: o.descs}
+			w.write(stored.Type)
 			was := DeclaredName(w.b.String())
-			panic(&ChangedError{DeclaredName(now.ID), "field " + f.Name + " was " + was + " and is " + DeclaredName(now.Fields[at].Plan.ID)})
+			panic(&ChangedError{Type: DeclaredName(current.ID), Reason: "field " + stored.Name + " was " + was + " and is " + DeclaredName(current.Fields[match].Plan.ID)})
 		}
-		p.Fields = append(p.Fields, Field{Name: f.Name, Tag: f.Tag, Embedded: f.Embedded, Offset: now.Fields[at].Offset, Plan: pl})
+		p.Fields = append(p.Fields, Field{Name: stored.Name, Tag: stored.Tag, Embedded: stored.Embedded,
+			Offset: current.Fields[match].Offset, Plan: fieldPlan})
 	}
-	if !NamesKeepMeaning(p, now) {
-		panic(&ChangedError{DeclaredName(now.ID), "its protobuf fields have other numbers or another order, so only a program can convert it"})
+	if !NamesKeepMeaning(p, current) {
+		panic(&ChangedError{Type: DeclaredName(current.ID), Reason: "its protobuf fields have other numbers or another order, so only a program can convert it"})
 	}
 }
 
@@ -186,9 +189,9 @@ func DeclaredTypes(data []byte) (names []string, err error) {
 		r.Int()
 	}
 	descs = r.ReadTypes(descs, r.Int())
-	for _, d := range descs {
-		if d.Pkg == DeclaredPath {
-			name, _, _ := strings.Cut(d.Name, "[")
+	for _, desc := range descs {
+		if desc.Pkg == DeclaredPath {
+			name, _, _ := strings.Cut(desc.Name, "[")
 			names = append(names, name)
 		}
 	}

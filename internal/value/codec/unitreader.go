@@ -1,6 +1,8 @@
 package codec
 
-// UnitReader reads the values of an encoded unit in any order, without making Go values.
+// UnitReader reads the values of an encoded unit in any order, without making Go values. Call
+// IndexObjects first. It finds the offset of each object, so that SeekRef can follow a reference.
+// doc.go describes the format.
 type UnitReader struct {
 	Reader
 	Descs       []TypeDesc
@@ -14,12 +16,12 @@ func (r *Reader) ReadHeader() (descs []TypeDesc, roots []int) { return r.readHea
 // readHeader implements ReadHeader. limit is the greatest size of a value that it computes exactly,
 // in bytes. A larger type gets the MinSize limit+1.
 func (r *Reader) readHeader(limit int) (descs []TypeDesc, roots []int) {
-	if v := r.Byte(); v != formatVersion {
-		r.Fail("it has format version %d, and this farm reads version %d", v, formatVersion)
+	if version := r.Byte(); version != formatVersion {
+		r.Fail("it has format version %d, and this farm reads version %d", version, formatVersion)
 	}
-	n := r.Count(1)
+	rootCount := r.Count(1)
 	descs = r.ReadTypes(nil, r.Int())
-	for range n {
+	for range rootCount {
 		i := r.Int()
 		if i >= len(descs) {
 			r.Fail("a root of unknown type")
@@ -44,117 +46,118 @@ type UnitObject struct {
 
 // IndexObjects finds the offset of each object and returns the types of the roots. It reads all
 // of the data and fails if the data is malformed.
-func (v *UnitReader) IndexObjects() (roots []int) {
-	v.Descs, roots = v.ReadHeader()
-	for _, t := range roots {
-		v.Objects = append(v.Objects, UnitObject{Type: t, Count: 1})
+func (u *UnitReader) IndexObjects() (roots []int) {
+	u.Descs, roots = u.ReadHeader()
+	for _, typ := range roots {
+		u.Objects = append(u.Objects, UnitObject{Type: typ, Count: 1})
 	}
-	objects := v.Count(2) // an entry has at least two bytes
-	v.Objects = Grow(v.Objects, objects)
-	for range objects {
-		o := UnitObject{Form: Form(v.Byte()), Type: v.Int(), Count: 1}
-		if o.Form > FormMap || o.Type >= len(v.Descs) || (o.Form == FormMap && v.Descs[o.Type].Kind != Map) {
-			v.Fail("an object of unknown type")
+	count := u.Count(minObjectEntryBytes)
+	u.Objects = Grow(u.Objects, count)
+	for range count {
+		o := UnitObject{Form: Form(u.Byte()), Type: u.Int(), Count: 1}
+		if o.Form > FormMap || o.Type >= len(u.Descs) || (o.Form == FormMap && u.Descs[o.Type].Kind != Map) {
+			u.Fail("an object of unknown type")
 		}
 		if o.Form != FormSingle {
-			o.Count = v.Int()
+			o.Count = u.Int()
 		}
-		v.Objects = append(v.Objects, o)
+		u.Objects = append(u.Objects, o)
 	}
-	for i := range v.Objects {
-		v.skipObject(&v.Objects[i])
+	for i := range u.Objects {
+		u.skipObject(&u.Objects[i])
 	}
-	if v.Remaining() != 0 {
-		v.Fail("%d bytes after the end", v.Remaining())
+	if u.Remaining() != 0 {
+		u.Fail("%d bytes after the end", u.Remaining())
 	}
 	return roots
 }
 
-func (v *UnitReader) skipObject(o *UnitObject) {
-	o.Offset = v.Offset
-	d := &v.Descs[o.Type]
+// skipObject records the offset of an object's body, and skips the body.
+func (u *UnitReader) skipObject(o *UnitObject) {
+	o.Offset = u.Offset
+	desc := &u.Descs[o.Type]
 	if o.Form != FormMap {
-		v.SkipElements(o.Type, o.Count, 0)
+		u.SkipElements(o.Type, o.Count, 0)
 		return
 	}
-	if v.Descs[d.Key].MinSize+v.Descs[d.Elem].MinSize == 0 && o.Count > 1 {
-		v.Fail("a map with equal keys")
+	if u.Descs[desc.Key].MinSize+u.Descs[desc.Elem].MinSize == 0 && o.Count > 1 {
+		u.Fail("a map with equal keys")
 	}
 	for range o.Count {
-		v.Skip(d.Key, 0)
-		v.Skip(d.Elem, 0)
+		u.Skip(desc.Key, 0)
+		u.Skip(desc.Elem, 0)
 	}
 }
 
-// SkipElements skips n consecutive values of type t.
-func (v *UnitReader) SkipElements(t, n, depth int) {
-	d := &v.Descs[t]
-	if d.MinSize == 0 {
+// SkipElements skips n consecutive values of type typ.
+func (u *UnitReader) SkipElements(typ, n, depth int) {
+	desc := &u.Descs[typ]
+	if desc.MinSize == 0 {
 		return
 	}
-	if n > v.Remaining()/d.MinSize {
-		v.Fail("%d values do not fit in %d bytes", n, v.Remaining())
+	if n > u.Remaining()/desc.MinSize {
+		u.Fail("%d values do not fit in %d bytes", n, u.Remaining())
 	}
-	if d.Fixed {
-		v.Offset += n * d.MinSize
+	if desc.Fixed {
+		u.Offset += n * desc.MinSize
 		return
 	}
 	for range n {
-		v.Skip(t, depth)
+		u.Skip(typ, depth)
 	}
 }
 
-// Skip skips a value of type t.
-func (v *UnitReader) Skip(t, depth int) {
+// Skip skips a value of type typ.
+func (u *UnitReader) Skip(typ, depth int) {
 	if depth > DefaultMaxDepth+MaxTypeDepth {
-		v.Fail("values nest too deeply")
+		u.Fail("values nest too deeply")
 	}
-	d := &v.Descs[t]
-	switch d.Kind {
+	desc := &u.Descs[typ]
+	switch desc.Kind {
 	case Bool, Int8, Uint8:
-		v.Byte()
+		u.Byte()
 	case Int, Int16, Int32, Int64, Uint, Uint16, Uint32, Uint64, Uintptr:
-		v.Uint()
+		u.Uint()
 	case Float32:
-		v.Bytes(4)
+		u.Bytes(4)
 	case Float64, Complex64:
-		v.Bytes(8)
+		u.Bytes(8)
 	case Complex128:
-		v.Bytes(16)
+		u.Bytes(16)
 	case String, Opaque:
-		v.Bytes(v.Count(1))
+		u.Bytes(u.Count(1))
 	case Array:
-		v.SkipElements(d.Elem, d.Len, depth+1)
+		u.SkipElements(desc.Elem, desc.Len, depth+1)
 	case Struct:
-		for _, f := range d.Fields {
-			v.Skip(f.Type, depth+1)
+		for _, f := range desc.Fields {
+			u.Skip(f.Type, depth+1)
 		}
 	case Interface:
-		if t, ok := v.InterfaceType(); ok {
-			v.Descs[t].IsHeld = true
-			v.Skip(t, depth+1)
+		if typ, ok := u.InterfaceType(); ok {
+			u.Descs[typ].IsHeld = true
+			u.Skip(typ, depth+1)
 		}
 	case Function:
-		v.SkipFunc(depth)
+		u.SkipFunc(depth)
 	case Refused:
-		v.Fail("a value of type %s", d.Text)
+		u.Fail("a value of type %s", desc.Text)
 	default:
-		v.ReadRef(d)
+		u.ReadRef(desc)
 	}
 }
 
 // InterfaceType reads the beginning of an interface value and returns the type of its content. It
 // reports false for nil.
-func (v *UnitReader) InterfaceType() (t int, ok bool) {
-	tag := v.Byte()
+func (u *UnitReader) InterfaceType() (typ int, ok bool) {
+	tag := u.Byte()
 	if tag == TagNil {
 		return 0, false
 	}
-	t = v.Int()
-	if (tag != TagWhole && tag != TagBoxed) || t >= len(v.Descs) || v.Descs[t].Kind == Interface {
-		v.Fail("an interface with a value of unknown type")
+	typ = u.Int()
+	if (tag != TagWhole && tag != TagBoxed) || typ >= len(u.Descs) || u.Descs[typ].Kind == Interface {
+		u.Fail("an interface with a value of unknown type")
 	}
-	return t, true
+	return typ, true
 }
 
 // Reference is an encoded reference.
@@ -168,104 +171,109 @@ type Reference struct {
 }
 
 // ReadRef reads a pointer, slice, map or channel.
-func (v *UnitReader) ReadRef(d *TypeDesc) (r Reference) {
-	r.Tag = v.Byte()
-	if r.Tag == TagNil {
-		return r
+func (u *UnitReader) ReadRef(desc *TypeDesc) (ref Reference) {
+	ref.Tag = u.Byte()
+	if ref.Tag == TagNil {
+		return ref
 	}
-	if d.Kind == Slice {
-		r.Len, r.Cap = v.Int(), v.Int()
-		if r.Len > r.Cap {
-			v.Fail("a slice longer than its capacity")
+	if desc.Kind == Slice {
+		ref.Len, ref.Cap = u.Int(), u.Int()
+		if ref.Len > ref.Cap {
+			u.Fail("a slice longer than its capacity")
 		}
 	}
-	switch r.Tag {
+	switch ref.Tag {
 	case TagWhole, TagInterior:
-		r.Object = v.Int()
-		if r.Object >= len(v.Objects) {
-			v.Fail("object %d of %d", r.Object, len(v.Objects))
+		ref.Object = u.Int()
+		if ref.Object >= len(u.Objects) {
+			u.Fail("object %d of %d", ref.Object, len(u.Objects))
 		}
-		if r.Tag == TagInterior {
-			for range v.Count(1) {
-				r.Steps = append(r.Steps, v.Int())
+		if ref.Tag == TagInterior {
+			for range u.Count(1) {
+				ref.Steps = append(ref.Steps, u.Int())
 			}
 		}
-		if (d.Kind == Map) != (v.Objects[r.Object].Form == FormMap) || d.Kind == Chan || d.Kind == UnsafePointer {
-			v.Fail("a reference to an object of another kind")
+		wantsMap, isMap := desc.Kind == Map, u.Objects[ref.Object].Form == FormMap
+		mustBeNil := desc.Kind == Chan || desc.Kind == UnsafePointer
+		if wantsMap != isMap || mustBeNil {
+			u.Fail("a reference to an object of another kind")
 		}
-	case TagEmpty:
+	case TagEmpty: // nothing follows
 	case TagStd:
-		r.Name = v.Text()
+		ref.Name = u.Text()
 	default:
-		v.Fail("unknown kind of reference")
+		u.Fail("unknown kind of reference")
 	}
-	return r
+	return ref
 }
 
-// SeekRef moves to the value inside an object that a reference points to. t is the type of the
-// value. n is the number of elements from there to the end of its array.
-func (v *UnitReader) SeekRef(r Reference) (t, n int) {
-	o := &v.Objects[r.Object]
-	t, n, v.Offset = o.Type, 1, o.Offset
-	steps := r.Steps
+// SeekRef moves to the value inside an object that a reference points to. typ is the type of the
+// value. following is the number of elements from there to the end of its array.
+func (u *UnitReader) SeekRef(ref Reference) (typ, following int) {
+	o := &u.Objects[ref.Object]
+	u.Offset = o.Offset
+	typ, following = o.Type, 1
+	steps := ref.Steps
 	if o.Form == FormMap {
-		v.Fail("a reference into a map")
+		u.Fail("a reference into a map")
 	}
 	if o.Form == FormArray {
 		if len(steps) == 0 || steps[0] >= o.Count {
-			v.Fail("a reference outside an array")
+			u.Fail("a reference outside an array")
 		}
-		v.seekElement(o.Type, o.Count, steps[0])
-		n, steps = o.Count-steps[0], steps[1:]
+		u.seekElement(o.Type, o.Count, steps[0])
+		following = o.Count - steps[0]
+		steps = steps[1:]
 	}
-	for _, s := range steps {
-		d := &v.Descs[t]
+	for _, step := range steps {
+		desc := &u.Descs[typ]
 		switch {
-		case d.Kind == Array && s < d.Len:
-			v.seekElement(d.Elem, d.Len, s)
-			t, n = d.Elem, d.Len-s
-		case d.Kind == Struct && s < len(d.Fields):
-			for _, f := range d.Fields[:s] {
-				v.Skip(f.Type, 0)
+		case desc.Kind == Array && step < desc.Len:
+			u.seekElement(desc.Elem, desc.Len, step)
+			typ, following = desc.Elem, desc.Len-step
+		case desc.Kind == Struct && step < len(desc.Fields):
+			for _, f := range desc.Fields[:step] {
+				u.Skip(f.Type, 0)
 			}
-			t, n = d.Fields[s].Type, 1
+			typ, following = desc.Fields[step].Type, 1
 		default:
-			v.Fail("a reference into nothing")
+			u.Fail("a reference into nothing")
 		}
 	}
-	return t, n
+	return typ, following
 }
 
-// maxRescanned is the number of elements that may be skipped again for each access to an array.
-// For later elements, seekElement remembers all offsets.
+// maxRescanned is the highest index that seekElement reaches by skipping the elements before it.
+// For a higher index, it records the offsets of all elements once.
 const maxRescanned = 16
 
-// seekElement moves from the start of an array of n elements of type t to element i.
-func (v *UnitReader) seekElement(t, n, i int) {
-	if i <= maxRescanned || v.Descs[t].Fixed || v.Descs[t].MinSize == 0 {
-		v.SkipElements(t, i, 0)
+// seekElement moves from the start of an array of n elements of type typ to element i.
+func (u *UnitReader) seekElement(typ, n, i int) {
+	if i <= maxRescanned || u.Descs[typ].Fixed || u.Descs[typ].MinSize == 0 {
+		u.SkipElements(typ, i, 0)
 		return
 	}
-	begin := v.Offset
-	offsets := v.elemOffsets[begin]
+	begin := u.Offset
+	offsets := u.elemOffsets[begin]
 	if offsets == nil {
-		if n > v.Remaining()/v.Descs[t].MinSize {
-			v.Fail("%d values do not fit in %d bytes", n, v.Remaining())
+		if n > u.Remaining()/u.Descs[typ].MinSize {
+			u.Fail("%d values do not fit in %d bytes", n, u.Remaining())
 		}
 		offsets = Grow(offsets, n)[:n]
 		for k := range n {
-			offsets[k] = v.Offset
-			v.Skip(t, 0)
+			offsets[k] = u.Offset
+			u.Skip(typ, 0)
 		}
-		if v.elemOffsets == nil {
-			v.elemOffsets = map[int][]int{}
+		if u.elemOffsets == nil {
+			u.elemOffsets = map[int][]int{}
 		}
-		v.elemOffsets[begin] = offsets
+		u.elemOffsets[begin] = offsets
 	}
-	v.Offset = offsets[i]
+	u.Offset = offsets[i]
 }
 
-// Types returns the beginning of a unit that describes its types. It serves as a sample of them.
+// Types returns the beginning of a unit, up to the end of its type descriptions. That sample
+// suffices for code that needs only the types.
 func Types(unit []byte) (sample []byte, err error) {
 	defer RecoverError(&err)
 	r := Reader{Data: unit}

@@ -38,23 +38,30 @@ func shortTypeString(t types.Type) string {
 // only a static type.
 func hasPrivateState(n *types.Named) bool {
 	s, ok := n.Underlying().(*types.Struct)
-	if !ok || n.Obj().Pkg() == nil || !IsStdPackage(n.Obj().Pkg().Path()) || typeID(n) == "os.File" {
+	if !ok || n.Obj().Pkg() == nil || !IsStdPackage(n.Obj().Pkg().Path()) {
 		return false
+	}
+	if typeID(n) == "os.File" { // cells have an os.File of their own, which can be stored
+		return false
+	}
+	if rt := cmp.Or(StdTypes[typeID(n)], ErrorTypes()[typeID(n)]); rt != nil {
+		return PlanOfReflect(rt).Kind == Refused
 	}
 	private := false
 	for f := range s.Fields() {
 		private = private || !token.IsExported(f.Name())
 	}
-	if rt := cmp.Or(StdTypes[typeID(n)], ErrorTypes()[typeID(n)]); rt != nil {
-		return PlanOfReflect(rt).Kind == Refused
-	}
-	return private && !hasMethodsNamed(n, "MarshalBinary", "UnmarshalBinary") && !hasMethodsNamed(n, "GobEncode", "GobDecode") && !hasMethodsNamed(n, "MarshalText", "UnmarshalText")
+	return private &&
+		!hasMethodsNamed(n, "MarshalBinary", "UnmarshalBinary") &&
+		!hasMethodsNamed(n, "GobEncode", "GobDecode") &&
+		!hasMethodsNamed(n, "MarshalText", "UnmarshalText")
 }
 
 // hasMethodsNamed reports whether a type, or a pointer to it, has all methods.
 func hasMethodsNamed(n *types.Named, names ...string) bool {
-	for _, m := range names {
-		if o, _, _ := types.LookupFieldOrMethod(n, true, nil, m); o == nil {
+	const addressable = true // includes the methods of the pointer
+	for _, name := range names {
+		if method, _, _ := types.LookupFieldOrMethod(n, addressable, nil, name); method == nil {
 			return false
 		}
 	}

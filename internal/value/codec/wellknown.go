@@ -26,6 +26,10 @@ import (
 	"unsafe"
 )
 
+// Some pointers are stored by a name instead of their target, because their identity matters:
+// pointers to variables of the standard library and of the host process, and time zones. This file
+// converts between such pointers and their names.
+
 // WellKnownByName has pointers to variables of the standard library. Encode writes these pointers
 // by name, so that err == io.EOF still holds after Decode. wellKnownNames is the inverse.
 var WellKnownByName, wellKnownNames = func() (map[string]reflect.Value, map[unsafe.Pointer]string) {
@@ -55,9 +59,9 @@ var WellKnownByName, wellKnownNames = func() (map[string]reflect.Value, map[unsa
 		"crc32.IEEETable": crc32.IEEETable, "time.UTC": time.UTC, "time.Local": time.Local,
 	}
 	byAddr, byName := map[unsafe.Pointer]string{}, map[string]reflect.Value{}
-	for n, v := range names {
-		byAddr[reflect.ValueOf(v).UnsafePointer()] = n
-		byName[n] = reflect.ValueOf(v)
+	for name, v := range names {
+		byAddr[reflect.ValueOf(v).UnsafePointer()] = name
+		byName[name] = reflect.ValueOf(v)
 	}
 	return byName, byAddr
 }()
@@ -67,18 +71,18 @@ var WellKnownByName, wellKnownNames = func() (map[string]reflect.Value, map[unsa
 // its own process.
 type Host map[string]reflect.Value
 
-// pointerName returns the name that Encode writes for pointer q in place of its value, or "" if
+// pointerName returns the name that Encode writes for a pointer in place of its target, or "" if
 // there is none. pl describes the pointer's type.
-func (g *Graph) pointerName(pl *Plan, q unsafe.Pointer) string {
-	if n := wellKnownNames[q]; n != "" || q == nil {
-		return n
+func (g *Graph) pointerName(pl *Plan, target unsafe.Pointer) string {
+	if name := wellKnownNames[target]; name != "" || target == nil {
+		return name
 	}
 	if pl.Elem.Type == reflect.TypeFor[time.Location]() {
-		return zoneText((*time.Location)(q))
+		return zoneText((*time.Location)(target))
 	}
-	for n, v := range g.host {
-		if v.UnsafePointer() == q {
-			return n
+	for name, v := range g.host {
+		if v.UnsafePointer() == target {
+			return name
 		}
 	}
 	return ""
@@ -105,8 +109,8 @@ func (c Codec) namedPointer(rt reflect.Type, name string) (unsafe.Pointer, error
 func zoneText(loc *time.Location) string {
 	name := loc.String()
 	if t := time.Unix(0, 0).In(loc); isFixed(t) {
-		if abbr, off := t.Zone(); abbr == name {
-			return offsetText(off) + " " + name
+		if abbr, offset := t.Zone(); abbr == name {
+			return offsetText(offset) + " " + name
 		}
 	}
 	known, err := namedZone(name)
@@ -121,26 +125,27 @@ func sameZone(a, b *time.Location) bool {
 	if a == b {
 		return true
 	}
-	x, y := *a, *b
-	for _, v := range []reflect.Value{reflect.ValueOf(&x).Elem(), reflect.ValueOf(&y).Elem()} {
+	// Compare copies without the private cache fields, which depend on when a zone was loaded.
+	copyA, copyB := *a, *b
+	for _, v := range []reflect.Value{reflect.ValueOf(&copyA).Elem(), reflect.ValueOf(&copyB).Elem()} {
 		for f, field := range v.Fields() {
-			if strings.HasPrefix(f.Name, "cache") { // depends on the time at which the zone was loaded
+			if strings.HasPrefix(f.Name, "cache") {
 				reflect.NewAt(f.Type, field.Addr().UnsafePointer()).Elem().SetZero()
 			}
 		}
 	}
-	return reflect.DeepEqual(x, y)
+	return reflect.DeepEqual(copyA, copyB)
 }
 
 // offsetText returns an offset in seconds east of UTC as "+01:00", or as "+01:00:30" if it has
 // seconds.
-func offsetText(off int) string {
+func offsetText(offset int) string {
 	sign := "+"
-	if off < 0 {
-		sign, off = "-", -off
+	if offset < 0 {
+		sign, offset = "-", -offset
 	}
-	text := fmt.Sprintf("%s%02d:%02d", sign, off/3600, off/60%60)
-	if s := off % 60; s != 0 {
+	text := fmt.Sprintf("%s%02d:%02d", sign, offset/3600, offset/60%60)
+	if s := offset % 60; s != 0 {
 		text += fmt.Sprintf(":%02d", s)
 	}
 	return text
@@ -151,19 +156,26 @@ func parseZone(text string) (*time.Location, error) {
 	if text == "" || !strings.ContainsRune("+-", rune(text[0])) {
 		return namedZone(text)
 	}
-	clock, name, ok := strings.Cut(text[1:], " ")
-	off := 0
-	for i, part := range strings.Split(clock, ":") {
-		n, err := strconv.Atoi(part)
-		ok = ok && err == nil && n >= 0 && i < 3
-		// The parts are hours, minutes and seconds. A further part has cleared ok.
-		off += n * []int{3600, 60, 1, 0}[min(i, 3)]
-	}
-	if !ok {
+	clock, name, hasName := strings.Cut(text[1:], " ")
+	offset, ok := parseOffset(clock)
+	if !hasName || !ok {
 		return nil, fmt.Errorf("%q is not a time zone", text)
 	}
 	if text[0] == '-' {
-		off = -off
+		offset = -offset
 	}
-	return fixedZone(name, off), nil
+	return fixedZone(name, offset), nil
+}
+
+// parseOffset returns the seconds for a text of offsetText without its sign.
+func parseOffset(clock string) (seconds int, ok bool) {
+	units := [...]int{3600, 60, 1} // hours, minutes and seconds
+	for i, part := range strings.Split(clock, ":") {
+		n, err := strconv.Atoi(part)
+		if err != nil || n < 0 || i >= len(units) {
+			return 0, false
+		}
+		seconds += n * units[i]
+	}
+	return seconds, true
 }

@@ -10,16 +10,22 @@ import (
 	"unsafe"
 )
 
-// Boxer is the Engine for yaegi v0.16. For a value of an interpreted type, yaegi stores a struct in
-// the interface. This struct is called a box or a stand-in. It has the value and a node of the
-// syntax tree that knows the type. Boxer reads and makes such structs by reflection on their
-// private fields, without importing yaegi. It refuses content that has an unexpected form. Only one
-// goroutine at a time may use a Boxer.
+// Boxer is the Engine for yaegi v0.16. For a value of an interpreted type, yaegi stores one of two
+// structs in an interface:
+//   - A box, also called a stand-in, has the value and a node of the syntax tree that knows the
+//     type. It serves for empty interfaces and for those that cells declare.
+//   - A wrapper has the value and its methods, but not its type. It serves for the interfaces of
+//     the standard library.
+//
+// Boxer reads and makes such structs by reflection on their private fields, without importing
+// yaegi. It refuses content that has an unexpected form. Only one goroutine at a time may use a
+// Boxer.
 type Boxer struct {
 	// Type returns a named type that the interpreter declares, or nil if there is none.
 	Type func(pkg, name string) types.Type
 	// Donor returns interface content that the interpreter made from a value of static type t,
-	// such as an element of []any{v}. Boxer reuses its node.
+	// such as an element of []any{v}. Boxer cannot make a node, so it copies the box of this
+	// content and replaces the value.
 	Donor func(t types.Type) (reflect.Value, error)
 	// Form returns the interpreter's run-time type for a type.
 	Form func(t types.Type) (reflect.Type, error)
@@ -31,19 +37,18 @@ type Boxer struct {
 	// The engine can add a layer of its own around the interpreter's content of an interface. Open
 	// removes that layer, and reports whether the restored value will differ for that reason. Close
 	// adds the layer to the content of an empty interface. Both can be nil.
-	Open  func(content reflect.Value) (_ reflect.Value, differs bool)
+	Open  func(content reflect.Value) (inner reflect.Value, differs bool)
 	Close func(t types.Type, content reflect.Value, unboxed bool) reflect.Value
 	// Unboxed reports whether a worker of an earlier release would hold the content of an empty
-	// interface without a box, which is the struct described above. The encoding then has the type
-	// of the value, but does not ask for a box. When the value is decoded, Close gets true as its
-	// argument unboxed. Unboxed can be nil.
+	// interface without a box. The encoding then has the type of the value, but does not ask for a
+	// box. When the value is decoded, Close gets true as its argument unboxed. Unboxed can be nil.
 	Unboxed func(content reflect.Value) bool
 	// Aliased is set if a value in an interface is also the memory of a variable. The interpreter
 	// does not always copy a value that is assigned to an interface. The encoding has a separate
 	// copy, as Go requires, so the restored state differs from the one in memory.
 	Aliased bool
 
-	donors map[string]reflect.Value
+	donors map[string]reflect.Value // the results of Donor, by the id of the type
 }
 
 // errUnknownContent is returned for interface content whose type cannot be determined.
@@ -63,7 +68,7 @@ func (b *Boxer) Unbox(iface types.Type, v reflect.Value) (t types.Type, inner re
 	if !IsStandIn(v.Type()) {
 		return nil, v, nil
 	}
-	defer func() {
+	defer func() { // reflection panics if yaegi's private fields have an unexpected form
 		if r := recover(); r != nil {
 			err = errUnknownContent
 		}
@@ -71,13 +76,13 @@ func (b *Boxer) Unbox(iface types.Type, v reflect.Value) (t types.Type, inner re
 	text := "" // yaegi's text for the type in the innermost box
 	for IsStandIn(v.Type()) {
 		node, val := standInParts(v)
-		if !val.IsValid() || val.Kind() == reflect.Interface && val.IsNil() {
+		if !val.IsValid() || (val.Kind() == reflect.Interface && val.IsNil()) {
 			return nil, reflect.Value{}, nil
 		}
 		text = node.Elem().FieldByName("typ").Elem().FieldByName("str").String()
 		v = val
 	}
-	b.Aliased = b.Aliased || v.CanAddr()
+	b.Aliased = b.Aliased || v.CanAddr() // an addressable value is a variable's memory, not a copy
 	t = b.parseType(text)
 	if t == nil {
 		return nil, v, errUnknownContent
@@ -85,8 +90,8 @@ func (b *Boxer) Unbox(iface types.Type, v reflect.Value) (t types.Type, inner re
 	if PlanOf(t, v.Type()).Kind == Refused {
 		return nil, v, errUnknownContent
 	}
-	if unboxed && b.storesOnlyForm(t, v.Type()) {
-		b.Aliased = true
+	if unboxed && b.omitsTypeName(t, v.Type()) {
+		b.Aliased = true // the restored value will lack the name of its type
 		return nil, v, nil
 	}
 	return t, v, nil
@@ -94,15 +99,15 @@ func (b *Boxer) Unbox(iface types.Type, v reflect.Value) (t types.Type, inner re
 
 func (b *Boxer) isUnboxed(content reflect.Value) bool { return b.Unboxed != nil && b.Unboxed(content) }
 
-// storesOnlyForm reports whether an empty interface stores a value of type t without the name of
-// the type. Workers of earlier releases find a named type only if it declares a method or
-// implements a declared interface.
-func (b *Boxer) storesOnlyForm(t types.Type, rt reflect.Type) bool {
+// omitsTypeName reports whether a value of type t in an empty interface is stored as a plain Go
+// value, without the name of the type. Workers of earlier releases must be able to read the value,
+// and they find a named type only if it declares a method or implements a declared interface.
+func (b *Boxer) omitsTypeName(t types.Type, rt reflect.Type) bool {
 	if p, ok := t.(*types.Pointer); ok {
 		t = p.Elem()
 	}
-	n, isNamed := types.Unalias(t).(*types.Named)
-	if !isNamed || n.NumMethods() > 0 || PlanOfReflect(rt).Unfindable() != "" {
+	named, isNamed := types.Unalias(t).(*types.Named)
+	if !isNamed || named.NumMethods() > 0 || PlanOfReflect(rt).Unfindable() != "" {
 		return false
 	}
 	return !slices.ContainsFunc(b.Types(), func(other *types.Named) bool {
@@ -116,16 +121,17 @@ func isDeclared(t types.Type) bool {
 	if p, ok := t.(*types.Pointer); ok {
 		t = p.Elem()
 	}
-	n, ok := t.(*types.Named)
-	return ok && n.Obj().Pkg() != nil && n.Obj().Pkg().Path() == "main"
+	named, ok := t.(*types.Named)
+	return ok && named.Obj().Pkg() != nil && named.Obj().Pkg().Path() == DeclaredPath
 }
 
-// standInParts returns the two fields of yaegi's struct.
+// standInParts returns the two fields of a box: the node that knows the type, and the value. Both
+// are private, so it reads the value through its address in a copy.
 func standInParts(v reflect.Value) (node, val reflect.Value) {
-	c := reflect.New(v.Type()).Elem()
-	c.Set(v)
-	f := c.FieldByName("value")
-	return c.FieldByName("node"), *(*reflect.Value)(unsafe.Pointer(f.UnsafeAddr()))
+	copied := reflect.New(v.Type()).Elem()
+	copied.Set(v)
+	f := copied.FieldByName("value")
+	return copied.FieldByName("node"), *(*reflect.Value)(unsafe.Pointer(f.UnsafeAddr()))
 }
 
 // parseType returns the type for yaegi's text of a type, or nil. The text is reliable only for
@@ -160,43 +166,46 @@ func IsWrapper(rt reflect.Type) bool {
 // searches the namespace for a type with the same methods and memory layout. It refuses the value
 // if several types match. For some structs the interpreter keeps only a part of the value. unwrap
 // refuses these too.
-func (b *Boxer) unwrap(w reflect.Value) (types.Type, reflect.Value, error) {
-	v := w.Field(0).Elem()
+func (b *Boxer) unwrap(wrapper reflect.Value) (types.Type, reflect.Value, error) {
+	v := wrapper.Field(0).Elem()
 	if b.Types == nil || !v.IsValid() {
-		return nil, w, errUnknownContent
+		return nil, wrapper, errUnknownContent
 	}
 	b.Aliased = true // the wrapper's methods use memory of the interpreter that other values share
-	var found []types.Type
-	partial := ""
-	for _, n := range b.Types() {
-		for _, t := range [...]types.Type{n, types.NewPointer(n)} {
+	var matches []types.Type
+	partialMatch := "" // the name of a struct of which the wrapper could hold only one field
+	for _, named := range b.Types() {
+		for _, t := range [...]types.Type{named, types.NewPointer(named)} {
+			if types.IsInterface(named) || !hasMethods(t, wrapper.Type()) {
+				continue
+			}
 			switch {
-			case types.IsInterface(n) || !hasMethods(t, w.Type()):
 			case fitsWrapped(t, v.Type()):
-				found = append(found, t)
-			case t == types.Type(n) && partFitsWrapped(n, v.Type()):
-				partial = n.Obj().Name()
+				matches = append(matches, t)
+			case t == types.Type(named) && partFitsWrapped(named, v.Type()):
+				partialMatch = named.Obj().Name()
 			}
 		}
 	}
 	switch {
-	case len(found) == 1 && partial == "":
-		return found[0], v, nil
-	case len(found) == 0 && partial != "":
-		return nil, w, fmt.Errorf("a struct of type %s in an interface of the standard library, of which yaegi stores only a part: use a pointer", partial)
-	case len(found) == 0:
-		return nil, w, errUnknownContent
+	case len(matches) == 1 && partialMatch == "":
+		return matches[0], v, nil
+	case len(matches) == 0 && partialMatch != "":
+		return nil, wrapper, fmt.Errorf("a struct of type %s in an interface of the standard library, of which yaegi stores only a part: use a pointer", partialMatch)
+	case len(matches) == 0:
+		return nil, wrapper, errUnknownContent
 	}
-	names := make([]string, 0, len(found)+1)
-	for _, t := range found {
+	names := make([]string, 0, len(matches)+1)
+	for _, t := range matches {
 		names = append(names, shortType(t))
 	}
-	if partial != "" {
-		names = append(names, partial)
+	if partialMatch != "" {
+		names = append(names, partialMatch)
 	}
-	return nil, w, fmt.Errorf("of type %s in an interface of the standard library, because yaegi cannot distinguish types with the same methods and memory layout", strings.Join(names, " or "))
+	return nil, wrapper, fmt.Errorf("of type %s in an interface of the standard library, because yaegi cannot distinguish types with the same methods and memory layout", strings.Join(names, " or "))
 }
 
+// shortType returns a type without the names of packages.
 func shortType(t types.Type) string {
 	return types.TypeString(t, func(*types.Package) string { return "" })
 }
@@ -223,8 +232,8 @@ func fitsWrapped(t types.Type, rt reflect.Type) bool {
 	return PlanOf(t, rt).Kind != Refused && pointeeSupported(t, rt)
 }
 
-// pointeeSupported checks the type behind a pointer. A plan can refuse that type without refusing
-// the pointer.
+// pointeeSupported reports whether the type behind a pointer can be stored, and true for any other
+// type. A plan can refuse that type without refusing the pointer.
 func pointeeSupported(t types.Type, rt reflect.Type) bool {
 	p, ok := t.Underlying().(*types.Pointer)
 	return !ok || PlanOf(p.Elem(), rt.Elem()).Kind != Refused
@@ -252,26 +261,28 @@ func (b *Boxer) Box(iface types.Type, rt reflect.Type, t types.Type, v reflect.V
 		}
 		return b.Wrap(iface, t, v)
 	}
-	return b.box(rt, t, v, false)
+	const storedUnboxed = false
+	return b.box(rt, t, v, storedUnboxed)
 }
 
-// box is Box for an interface that is empty or belongs to the namespace.
+// box is Box for an interface that is empty or belongs to the namespace. It puts v into a copy of
+// the donor's box. unboxed is passed on to Close.
 func (b *Boxer) box(rt reflect.Type, t types.Type, v reflect.Value, unboxed bool) (reflect.Value, error) {
-	d, err := b.donor(t)
+	donor, err := b.donor(t)
 	if err != nil {
 		return reflect.Value{}, err
 	}
-	_, val := standInParts(d)
+	_, val := standInParts(donor)
 	if val.Type() != v.Type() {
 		return reflect.Value{}, fmt.Errorf("the engine holds a %v", val.Type())
 	}
-	c := reflect.New(d.Type()).Elem()
-	c.Set(d)
-	*(*reflect.Value)(unsafe.Pointer(c.FieldByName("value").UnsafeAddr())) = reflect.ValueOf(v.Interface())
+	copied := reflect.New(donor.Type()).Elem()
+	copied.Set(donor)
+	*(*reflect.Value)(unsafe.Pointer(copied.FieldByName("value").UnsafeAddr())) = reflect.ValueOf(v.Interface())
 	if b.Close != nil && rt.Kind() == reflect.Interface {
-		return b.Close(t, c, unboxed), nil
+		return b.Close(t, copied, unboxed), nil
 	}
-	return c, nil
+	return copied, nil
 }
 
 // Named implements Engine.
@@ -284,33 +295,33 @@ func (b *Boxer) Named(pkg, name string) (types.Type, reflect.Type, error) {
 		rt, err := b.Form(t)
 		return t, rt, err
 	}
-	d, err := b.donor(t)
+	donor, err := b.donor(t)
 	if err != nil {
 		return nil, nil, err
 	}
-	_, val := standInParts(d)
+	_, val := standInParts(donor)
 	return t, val.Type(), nil
 }
 
 // donor returns the Donor content for a type. It asks the interpreter once for each type.
 func (b *Boxer) donor(t types.Type) (reflect.Value, error) {
 	id := typeID(t)
-	if d, ok := b.donors[id]; ok {
-		return d, nil
+	if donor, ok := b.donors[id]; ok {
+		return donor, nil
 	}
-	d, err := b.Donor(t)
+	donor, err := b.Donor(t)
 	if err != nil {
 		return reflect.Value{}, err
 	}
-	if d.Kind() == reflect.Interface {
-		d = d.Elem()
+	if donor.Kind() == reflect.Interface {
+		donor = donor.Elem()
 	}
-	if !d.IsValid() || !IsStandIn(d.Type()) {
+	if !donor.IsValid() || !IsStandIn(donor.Type()) {
 		return reflect.Value{}, errors.New("the engine does not keep its type")
 	}
 	if b.donors == nil {
 		b.donors = map[string]reflect.Value{}
 	}
-	b.donors[id] = d
-	return d, nil
+	b.donors[id] = donor
+	return donor, nil
 }
