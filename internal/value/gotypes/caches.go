@@ -2,6 +2,7 @@ package gotypes
 
 import (
 	"reflect"
+	"slices"
 	"unsafe"
 
 	"farm/internal/value/codec"
@@ -35,18 +36,18 @@ func (r *Receiver) TakeCaches() Caches {
 	if !r.HasCaches() {
 		return nil
 	}
-	s := cacheSweep{
+	sweep := cacheSweep{
 		plans: r.types.plans, entersInterfaces: r.types.hasCacheBelow(r.plan),
-		leads: map[reflect.Type]bool{}, structs: map[reflect.Type]sweptStruct{}, seen: map[sweptReference]bool{},
+		leadsMemo: map[reflect.Type]bool{}, structs: map[reflect.Type]sweptStruct{}, seen: map[sweptReference]bool{},
 	}
-	s.visitStruct(r.Pointer.Elem())
-	for len(s.pending) > 0 {
-		last := len(s.pending) - 1
-		reference := s.pending[last]
-		s.pending = s.pending[:last]
-		s.follow(reference)
+	sweep.visitStruct(r.Pointer.Elem())
+	for len(sweep.pending) > 0 {
+		last := len(sweep.pending) - 1
+		reference := sweep.pending[last]
+		sweep.pending = sweep.pending[:last]
+		sweep.follow(reference)
 	}
-	return s.taken
+	return sweep.taken
 }
 
 // cachesOf returns the caches among the fields of a struct.
@@ -64,7 +65,7 @@ func cachesOf(rt reflect.Type) (caches []reflect.StructField) {
 type cacheSweep struct {
 	plans            map[reflect.Type]*codec.Plan
 	entersInterfaces bool                  // some type other than the receiver has a cache, so an interface can hold one
-	leads            map[reflect.Type]bool // results of leadsToCache
+	leadsMemo        map[reflect.Type]bool // results of leadsToCache
 	structs          map[reflect.Type]sweptStruct
 
 	seen    map[sweptReference]bool
@@ -83,11 +84,11 @@ type sweptReference struct {
 
 // leadsToCache reports whether the values of a type can contain a cache, or refer to one.
 func (s *cacheSweep) leadsToCache(rt reflect.Type) bool {
-	return cached(&s.leads, rt, func() bool { return s.search(rt, map[reflect.Type]bool{}) })
+	return cached(&s.leadsMemo, rt, func() bool { return s.searchType(rt, map[reflect.Type]bool{}) })
 }
 
-// search is leadsToCache without the memo. searched ends the recursion of a recursive type.
-func (s *cacheSweep) search(rt reflect.Type, searched map[reflect.Type]bool) (found bool) {
+// searchType is leadsToCache without the memo. searched ends the recursion of a recursive type.
+func (s *cacheSweep) searchType(rt reflect.Type, searched map[reflect.Type]bool) bool {
 	if searched[rt] || codec.StoresItself(s.plans[rt]) {
 		return false
 	}
@@ -96,19 +97,17 @@ func (s *cacheSweep) search(rt reflect.Type, searched map[reflect.Type]bool) (fo
 	case reflect.Interface:
 		return s.entersInterfaces
 	case reflect.Pointer, reflect.Slice, reflect.Array:
-		return s.search(rt.Elem(), searched)
+		return s.searchType(rt.Elem(), searched)
 	case reflect.Map:
-		return s.search(rt.Key(), searched) || s.search(rt.Elem(), searched)
+		return s.searchType(rt.Key(), searched) || s.searchType(rt.Elem(), searched)
 	case reflect.Struct:
-		found = len(cachesOf(rt)) > 0
-		for _, f := range keptFields(rt) {
-			found = found || s.search(f.Type, searched)
-		}
+		fieldLeads := func(f reflect.StructField) bool { return s.searchType(f.Type, searched) }
+		return len(cachesOf(rt)) > 0 || slices.ContainsFunc(keptFields(rt), fieldLeads)
 	}
-	return found
+	return false
 }
 
-// visit empties the caches inside a settable value, and notes its references.
+// visit empties the caches inside a settable value, and adds its references to s.pending.
 func (s *cacheSweep) visit(v reflect.Value) {
 	if !s.leadsToCache(v.Type()) {
 		return
@@ -129,14 +128,15 @@ func (s *cacheSweep) visit(v reflect.Value) {
 			key.length = v.Len()
 		}
 		if !v.IsNil() && !s.seen[key] {
-			s.seen[key], s.pending = true, append(s.pending, v)
+			s.seen[key] = true
+			s.pending = append(s.pending, v)
 		}
 	}
 }
 
 func (s *cacheSweep) visitStruct(v reflect.Value) {
 	rt := v.Type()
-	fields := cached(&s.structs, rt, func() sweptStruct { return sweptStruct{cachesOf(rt), keptFields(rt)} })
+	fields := cached(&s.structs, rt, func() sweptStruct { return sweptStruct{caches: cachesOf(rt), stored: keptFields(rt)} })
 	valueOf := func(f reflect.StructField) reflect.Value {
 		return reflect.NewAt(f.Type, unsafe.Add(v.Addr().UnsafePointer(), f.Offset)).Elem()
 	}
@@ -163,9 +163,10 @@ func (s *cacheSweep) visitCopy(v reflect.Value) reflect.Value {
 	if !v.IsValid() || !s.leadsToCache(v.Type()) {
 		return reflect.Value{}
 	}
-	emptied, before := settableCopy(v), len(s.taken)
+	emptied := settableCopy(v)
+	takenBefore := len(s.taken)
 	s.visit(emptied)
-	if len(s.taken) == before {
+	if len(s.taken) == takenBefore {
 		return reflect.Value{}
 	}
 	return emptied

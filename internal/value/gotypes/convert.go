@@ -15,6 +15,14 @@ import (
 	"farm/internal/value/valuejson"
 )
 
+// This file has the converter, which reads a value from one unit and writes it into a new unit with
+// another type. Throughout, p is the part that is read, and to is the type that it gets.
+//
+// The entry points come first, and all lead to convertRoot. writeUnit then writes one object after
+// the other. writeValue chooses the rule for each value. For a reference, it writes only the number
+// of an object, which writeObjectNumber queues for writeUnit. A value that does not fit ends the
+// conversion with a panic in converter.fail, which the entry points turn into an error.
+
 // Convert encodes the first root of a unit with the type of the first root of sample. The fields of
 // structs match by their Go names, or else as in JSON. The error is a *codec.MismatchError, a
 // *codec.LimitError, a *codec.MethodError or a *codec.CorruptError. The result can share the memory
@@ -27,7 +35,7 @@ func (m Mode) Convert(sample, unit []byte, opt valuejson.ReadOptions) ([]byte, e
 const maxIgnored = 8
 
 // ConvertKnownFields is Convert that ignores the fields for which the type has no place. It returns
-// the first of their names. Only clients of release 0.11 ask for it.
+// the names of at most maxIgnored such fields. Only clients of release 0.11 ask for it.
 func (m Mode) ConvertKnownFields(sample, unit []byte, opt valuejson.ReadOptions) (data []byte, ignored []string, err error) {
 	c := converter{mode: m, lenient: true}
 	data, err = c.convertLike(sample, 0, unit, opt)
@@ -47,12 +55,13 @@ func (c *converter) convertLike(sample []byte, index int, unit []byte, opt value
 	if err != nil {
 		return nil, err
 	}
-	p := openRoot(unit, 0, valuejson.MarshalOptions{})
+	p := openFirstRoot(unit)
 	if err := checkWrittenForm(opt, p, to); err != nil {
 		return nil, err
 	}
-	c.strict, c.bitwise = opt.Strict, opt.Strict && c.mode == Exact
-	return c.root(p, to), nil
+	c.strict = opt.Strict
+	c.bitwise = opt.Strict && c.mode == Exact
+	return c.convertRoot(p, to), nil
 }
 
 // Decode converts a root of a unit to the type of a variable, and sets that variable. Its static
@@ -71,7 +80,8 @@ func (m Mode) DecodeAndWarn(c codec.Codec, unit []byte, index int, to codec.Root
 			return err
 		}
 	}
-	if m == Exact && to.Value.Kind() == reflect.Slice { // saves a copy of the unit
+	// A slice without references is filled directly, which saves the converted copy of the unit.
+	if m == Exact && to.Value.Kind() == reflect.Slice {
 		if n, fill := m.Elements(unit, index, to.Value.Type(), valuejson.MarshalOptions{}); fill != nil {
 			list := reflect.MakeSlice(to.Value.Type(), n, n)
 			if err := fill(list); err != nil {
@@ -88,44 +98,49 @@ func (m Mode) DecodeAndWarn(c codec.Codec, unit []byte, index int, to codec.Root
 // errors of Convert.
 func (m Mode) decode(c codec.Codec, p part, to codec.Root, warn func(string)) error {
 	c.Limits = sentLimits
-	x := converter{mode: m, strict: m == Argument, warn: warn}
-	return c.Decode(x.root(p, codec.ExtendedPlanOf(to.Type, to.Value.Type())), []codec.Root{to})
+	conv := converter{mode: m, strict: m == Argument, warn: warn}
+	converted := conv.convertRoot(p, codec.ExtendedPlanOf(to.Type, to.Value.Type()))
+	return c.Decode(converted, []codec.Root{to})
 }
 
 // convert returns a unit with the value of a part and another type. It panics with the errors of
 // Convert.
 func (m Mode) convert(p part, to *codec.Plan) []byte {
-	return (&converter{mode: m}).root(p, to)
+	return (&converter{mode: m}).convertRoot(p, to)
 }
 
-// root converts a part to a type, and returns it as a unit with one root.
-func (c *converter) root(p part, to *codec.Plan) []byte {
+// convertRoot converts a part to a type, and returns it as a unit with one root.
+func (c *converter) convertRoot(p part, to *codec.Plan) []byte {
 	table := to.SingleTable()
 	c.copying = c.mode.needsCopies(p)
-	c.meetsJSONType = c.mode != Exact || hasNoNames(p.plan()) != hasNoNames(to)
+	c.mayHaveJSONType = c.mode != Exact || hasNoNames(p.plan()) != hasNoNames(to)
 	if !c.copying && c.mode.keepsBodies(p, table) { // the types differ only in names and tags
 		return withHeader(p.Data, table.Header)
 	}
 	defer func(before Mode) { p.mode = before }(p.mode)
 	p.mode = c.mode
-	if to.Kind != codec.Pointer && to.Kind != codec.Interface { // Set(&x) means Set(x)
+	if to.Kind != codec.Pointer && to.Kind != codec.Interface { // a client that sends &x means x
 		p = p.resolved()
 	}
 	c.objects = []convertedObject{{from: p, to: to, count: 1}}
-	unit := c.unit(table, table.Header)
+	unit := c.writeUnit(table, table.Header)
 	if c.needsLinks {
-		return c.linkedUnit(p.openUnit, c.objects[:1], table, table.Header)
+		return c.writeLinkedUnit(p.openUnit, c.objects[:1], table, table.Header)
 	}
 	return unit
 }
 
-// unit writes the result. Its roots are the objects that c.objects has at the start; writing them
-// adds the others.
-func (c *converter) unit(table *codec.TypeTable, header []byte) []byte {
-	c.roots, c.dynamic, c.made = len(c.objects), codec.NewTable(table), map[identity]int{}
+// writeUnit writes the result. Its roots are the objects that c.objects has at the start; writing
+// them adds the others.
+func (c *converter) writeUnit(table *codec.TypeTable, header []byte) []byte {
+	c.roots = len(c.objects)
+	c.dynamic = codec.NewTable(table)
+	c.objectNumbers = map[identity]int{}
 	for ; c.current < len(c.objects); c.current++ {
-		c.body(c.objects[c.current])
+		c.writeObject(c.objects[c.current])
 	}
+	// The bodies in c.out are preceded by the static header, the types in interfaces, and the table
+	// of the objects that are no roots.
 	head := binary.AppendUvarint(slices.Clone(header), uint64(len(c.dynamic.Plans)))
 	head = append(head, c.dynamic.Data...)
 	head = binary.AppendUvarint(head, uint64(len(c.objects)-c.roots))
@@ -140,14 +155,15 @@ type converter struct {
 	mode    Mode
 	strict  bool // refuse unknown fields even if they are zero, and too few elements for an array
 	bitwise bool // numbers must keep their binary value, not only their decimal digits
-	dynamic *codec.TypeTable
-	out     []byte
-	objects []convertedObject
-	made    map[identity]int       // numbers of the objects
-	current int                    // number of the object that is being written
-	path    []pathStep             // from that object to the value that is being written
-	roots   int                    // number of the objects that are roots
-	types   map[string]*codec.Plan // by their ids, because one type can have several plans
+
+	dynamic       *codec.TypeTable       // the types that the interfaces of the result hold
+	out           []byte                 // the bodies of the objects so far
+	objects       []convertedObject      // written and still unwritten, by their numbers
+	objectNumbers map[identity]int       // of the values that already have an object
+	current       int                    // number of the object that is being written
+	path          []pathStep             // from that object to the value that is being written
+	roots         int                    // number of the objects that are roots
+	types         map[string]*codec.Plan // by their ids, because one type can have several plans
 
 	warn func(message string) // can be nil
 
@@ -155,19 +171,19 @@ type converter struct {
 
 	lenient bool     // ignore the fields that have no place
 	ignored []string // their names
-	// meetsJSONType reports whether one side can have got its type from JSON, as a map[string]any
-	// for a struct has.
-	meetsJSONType bool
+	// mayHaveJSONType reports whether the type of one side may have been inferred from JSON, such
+	// as a map[string]any that stands for a struct.
+	mayHaveJSONType bool
 
 	copying bool // shared slices or pointers get separate copies
 	private bool // an unexported field leads to the value that is being written
 
 	evolution *evolution // nil unless the roots are the fields of a receiver
 
-	// links is nil outside linkedUnit, the slower conversion that keeps references into other
+	// links is nil outside writeLinkedUnit, the slower conversion that keeps references into other
 	// values.
 	links      *links
-	needsLinks bool // a reference into another value has got a copy, so linkedUnit must replace the result
+	needsLinks bool // a reference into another value has got a copy, so writeLinkedUnit must replace the result
 }
 
 // convertedObject is an object of the result.
@@ -189,95 +205,98 @@ const maxConvertedObjects = codec.DefaultMaxNodes
 
 // fail refuses the value that is being written.
 func (c *converter) fail(format string, args ...any) {
+	// Collect the path backwards, from the value through its parent objects to a root.
 	var steps []string
-	o := convertedObject{parent: c.current, path: c.path}
+	object := convertedObject{parent: c.current, path: c.path}
 	for {
-		for _, s := range slices.Backward(o.path) {
-			steps = append(steps, s.String())
+		for _, step := range slices.Backward(object.path) {
+			steps = append(steps, step.String())
 		}
 		// The path is complete once it has reached a root.
-		if o.parent < c.roots {
+		if object.parent < c.roots {
 			break
 		}
-		o = c.objects[o.parent]
+		object = c.objects[object.parent]
 	}
 	slices.Reverse(steps)
 	panic(&codec.MismatchError{Path: strings.Join(steps, ""), Reason: fmt.Sprintf(format, args...)})
 }
 
-func (c *converter) uint(n int) { c.out = binary.AppendUvarint(c.out, uint64(n)) }
+func (c *converter) putUint(n int) { c.out = binary.AppendUvarint(c.out, uint64(n)) }
 
-// refer writes the number of the object for a value. It adds o as a new object, unless the value
-// with this identity already has an object that it may share. References from unexported fields
-// always share.
-func (c *converter) refer(id identity, o convertedObject) {
+// writeObjectNumber writes the number of the object for the value with the given identity. It
+// queues a new object unless the value already has one that this reference may share. References
+// from unexported fields always share, and a value with the zero identity never does.
+func (c *converter) writeObjectNumber(id identity, object convertedObject) {
 	if id.exists() {
 		// One type can have several plans, and an identity must use the same one each time.
 		id.to = cached(&c.types, id.to.ID, func() *codec.Plan { return id.to })
 	}
-	number, known := c.made[id]
+	number, known := c.objectNumbers[id]
 	if known && !c.private {
-		wantsCopy := c.copying && c.mode.copiesForm(o.form) && !c.objects[number].private
+		// The first exported reference takes the existing object, and only further ones get copies.
+		wantsCopy := c.copying && c.mode.copiesForm(object.form) && !c.objects[number].private
 		c.objects[number].private = false
 		if wantsCopy {
-			id, known = identity{}, false
+			id = identity{} // the copy is not recorded, so nothing shares it
+			known = false
 		}
 	}
 	if !known {
-		o.private = c.private
+		object.private = c.private
 		number = len(c.objects)
 		if number > maxConvertedObjects {
 			panic(&codec.LimitError{What: "MaxNodes", Limit: maxConvertedObjects, Got: number})
 		}
-		o.parent, o.path = c.current, slices.Clone(c.path)
-		c.objects = append(codec.Grow(c.objects, 1), o)
+		object.parent, object.path = c.current, slices.Clone(c.path)
+		c.objects = append(codec.Grow(c.objects, 1), object)
 		if id.exists() {
-			c.made[id] = number
+			c.objectNumbers[id] = number
 		}
 	}
-	c.uint(number)
+	c.putUint(number)
 }
 
-// body writes the content of an object.
-func (c *converter) body(o convertedObject) {
+// writeObject writes the content of an object.
+func (c *converter) writeObject(o convertedObject) {
 	c.private = o.private
 	switch {
 	case o.given != nil:
-		c.members(o.given, o.to)
+		c.writeMembers(o.given, o.to)
 	case o.form == codec.FormArray:
-		c.elements(o.from, o.count, o.to)
+		c.writeElements(o.from, o.count, o.to)
 	case o.form == codec.FormMap:
-		count := c.mapBody(o.from, o.to)
+		count := c.writeMapEntries(o.from, o.to)
 		c.objects[c.current].count = count
 	default:
-		c.value(o.from, o.to)
+		c.writeValue(o.from, o.to)
 	}
 }
 
-// step writes a part inside the current one, and adds s to the path for error messages.
-func (c *converter) step(s pathStep, p part, to *codec.Plan) {
+// writeChild writes a part inside the current one, and adds s to the path for error messages.
+func (c *converter) writeChild(s pathStep, p part, to *codec.Plan) {
 	if len(c.path) > codec.DefaultMaxDepth {
 		panic(&codec.LimitError{What: "MaxDepth", Limit: codec.DefaultMaxDepth, Got: len(c.path)})
 	}
 	c.path = append(c.path, s)
-	c.value(p, to)
+	c.writeValue(p, to)
 	c.path = c.path[:len(c.path)-1]
 }
 
-// fieldStep is step for a field, which can be unexported.
-func (c *converter) fieldStep(s pathStep, p part, to *codec.Plan, private bool) {
+// writeField is writeChild for a field, which can be unexported.
+func (c *converter) writeField(s pathStep, p part, to *codec.Plan, private bool) {
 	before := c.private
 	c.private = before || private
-	c.step(s, p, to)
+	c.writeChild(s, p, to)
 	c.private = before
 }
 
 // ignore records a field that has no place in the result.
-func (c *converter) ignore(x namedPart) {
-	if len(c.ignored) == maxIgnored || x.value.content().isZero() {
+func (c *converter) ignore(field namedPart) {
+	if len(c.ignored) == maxIgnored || field.value.content().isZero() {
 		return
 	}
-	if name := strconv.Quote(valuejson.Shorten(x.name)); !slices.Contains(c.ignored, name) {
+	if name := strconv.Quote(valuejson.Shorten(field.name)); !slices.Contains(c.ignored, name) {
 		c.ignored = append(c.ignored, name)
 	}
 }
@@ -290,36 +309,36 @@ func (c *converter) put(b []byte) {
 	c.out = codec.AppendBytes(c.out, b)
 }
 
-// value writes a part as a value of a type. For an absent part it writes the zero value.
-func (c *converter) value(p part, to *codec.Plan) {
+// writeValue writes a part as a value of a type. For an absent part it writes the zero value.
+func (c *converter) writeValue(p part, to *codec.Plan) {
 	// Reserve room for the short appends below, which do not check the node's memory.
 	c.out = codec.GrowBuffer(c.out, 0)
 	if !p.exists() {
 		b := valuejson.Builder{JSON: &valuejson.Document{}}
-		c.withJSON(func() { b.Zero(to) })
+		c.failOnJSONError(func() { b.Zero(to) })
 		c.put(b.Out)
 		return
 	}
 	if to.Kind == codec.Interface {
-		c.interfaceValue(p, to)
+		c.writeInterface(p, to)
 		return
 	}
 	p = p.content()
 	switch {
-	case p.copiesTo(to):
-		c.put(p.Data[p.at:p.end(1)])
+	case p.copiesBytewiseTo(to):
+		c.put(p.Data[p.start:p.end(1)])
 	case p.isNil() && valuejson.AcceptsNull(to.Kind):
 		c.out = append(c.out, codec.TagNil)
 	case p.isNil():
 		c.fail("nil does not fit %s", valuejson.DescribeType(to))
 	case valuejson.IsMarshaled(p.desc()): // the sender's JSON method has written the value
-		c.byText(p, to)
+		c.writeViaJSON(p, to)
 	case to.Kind == codec.Pointer:
-		c.pointer(p, to)
+		c.writePointer(p, to)
 	case p.hasPointee():
-		c.value(c.withoutPointers(p), to)
+		c.writeValue(c.withoutPointers(p), to)
 	default:
-		c.direct(p, to)
+		c.writeConcrete(p, to)
 	}
 }
 
@@ -331,59 +350,60 @@ func (c *converter) withoutPointers(p part) part {
 	return p.resolved()
 }
 
-// direct writes a part as a value of a type. Neither of the two is a pointer or an interface.
-func (c *converter) direct(p part, to *codec.Plan) {
+// writeConcrete writes a part as a value of a type. Neither of the two is a pointer or an
+// interface.
+func (c *converter) writeConcrete(p part, to *codec.Plan) {
 	isJSON := valuejson.HoldsJSON(p.desc()) || valuejson.IsRawMessage(to) || valuejson.IsNumber(to)
 	switch {
 	case c.bitwise && isNumberKind(p.kind()):
-		c.bitwiseNumber(p, to)
+		c.writeBitwiseNumber(p, to)
 	// A list of bytes must not become a text in base64.
 	case c.bitwise && p.isList() && (isJSON || (to.Kind != codec.Slice && to.Kind != codec.Array)):
 		c.fail("a %s does not fit %s", codec.ShortID(p.plan()), valuejson.DescribeType(to))
 	case isJSON && p.plan().ID != to.ID:
-		c.byText(p, to)
-	case c.convertsByNumbers(p, to): // two versions of a protobuf message
-		c.message(p, to)
-	case isReal(p.kind()):
-		c.number(p, to)
+		c.writeViaJSON(p, to)
+	case c.needsProtobufRules(p, to): // two versions of a protobuf message
+		c.writeMessage(p, to)
+	case isRealKind(p.kind()):
+		c.writeNumber(p, to)
 	case p.isList() && to.Kind == codec.Slice:
-		c.slice(p, to)
+		c.writeSlice(p, to)
 	case p.isList() && to.Kind == codec.Array:
-		c.array(p, to)
+		c.writeArray(p, to)
 	case (p.kind() == codec.Map || p.kind() == codec.Struct) && to.Kind == codec.Map:
 		if p.kind() == codec.Map && c.keepsLinksOf(p) {
 			c.checkMapType(p, to)
 		}
 		c.out = append(c.out, codec.TagWhole)
-		c.refer(p.identityAs(to), convertedObject{from: p, to: to, form: codec.FormMap})
+		c.writeObjectNumber(p.identityAs(to), convertedObject{from: p, to: to, form: codec.FormMap})
 	case p.hasNames() && to.Kind == codec.Struct:
-		c.structValue(p, to)
+		c.writeStruct(p, to)
 	default:
-		c.byText(p, to)
+		c.writeViaJSON(p, to)
 		c.checkBase64(p, to)
 	}
 }
 
-// checkBase64 refuses a value that byText has converted between text and bytes, if both sides have
-// the types of a Go program. A program that has only changed the type of a field does not mean
-// base64.
+// checkBase64 refuses a conversion between a string and bytes if both sides have the types of a Go
+// program. writeViaJSON treats the string as base64, which a user who has only changed the type of
+// a field does not intend.
 func (c *converter) checkBase64(p part, to *codec.Plan) {
 	toBytes := p.kind() == codec.String && to.Kind == codec.Slice
 	toText := p.isList() && to.Kind == codec.String
-	if c.mode == Exact && !c.meetsJSONType && (toBytes || toText) {
+	if c.mode == Exact && !c.mayHaveJSONType && (toBytes || toText) {
 		c.fail("a %s does not fit %s: keep the old type, add a field or variable with the new one, and convert the value in your code",
 			codec.ShortID(p.plan()), valuejson.DescribeType(to))
 	}
 }
 
-// byText converts between a text and the value for which it stands in JSON, such as a time or bytes
-// in base64.
-func (c *converter) byText(p part, to *codec.Plan) {
+// writeViaJSON writes the JSON of a part, and reads that JSON as the new type. This converts
+// between a text and the value for which it stands in JSON, such as a time or bytes in base64.
+func (c *converter) writeViaJSON(p part, to *codec.Plan) {
 	if !p.survivesJSON() {
 		c.fail("a %s does not fit %s", codec.ShortID(p.plan()), valuejson.DescribeType(to))
 	}
 	var unit []byte
-	c.withJSON(func() {
+	c.failOnJSONError(func() {
 		b := valuejson.Builder{JSON: valuejson.ParseFromGo(p.jsonFor(to.Type)), Options: valuejson.ReadOptions{Strict: c.strict}}
 		if b.JSON.IsNull(b.JSON.Root) && !valuejson.AcceptsNull(to.Kind) {
 			c.fail("null does not fit %s", valuejson.DescribeType(to))
@@ -392,12 +412,12 @@ func (c *converter) byText(p part, to *codec.Plan) {
 	})
 	mode := c.mode
 	c.mode = Exact // the unit has the right type already
-	c.value(openRoot(unit, 0, valuejson.MarshalOptions{}), to)
+	c.writeValue(openFirstRoot(unit), to)
 	c.mode = mode
 }
 
-// withJSON calls a function, and refuses the current value if that panics with a *JSONError.
-func (c *converter) withJSON(read func()) {
+// failOnJSONError calls a function, and refuses the current value if that panics with a *JSONError.
+func (c *converter) failOnJSONError(read func()) {
 	err := codec.Caught(read)
 	if e, ok := errors.AsType[*codec.JSONError](err); ok {
 		if inner := strings.TrimPrefix(e.Path, "$"); inner != "" {
@@ -410,108 +430,113 @@ func (c *converter) withJSON(read func()) {
 	}
 }
 
-func (c *converter) pointer(p part, to *codec.Plan) {
+// writePointer writes a pointer. If the part is no pointer itself, it becomes the target.
+func (c *converter) writePointer(p part, to *codec.Plan) {
 	id := p.identityAs(to)
 	switch {
 	case p.hasPointee():
-		if c.share(p, to) {
+		if c.writeShared(p, to) {
 			return
 		}
 		p = p.pointee()
 		id = identity{part: p, to: to}
 	case p.kind() == codec.Pointer && p.plan().ID == to.ID: // to a variable of the standard library
-		c.put(p.Data[p.at:p.end(1)])
+		c.put(p.Data[p.start:p.end(1)])
 		return
 	}
 	if to.Elem.MinSize == 0 {
 		c.out = append(c.out, codec.TagEmpty)
-		c.value(p, to.Elem) // writes nothing, but finds a loss
+		c.writeValue(p, to.Elem) // writes nothing, but fails if data would be lost
 		return
 	}
 	c.out = append(c.out, codec.TagWhole)
-	c.refer(id, convertedObject{from: p, to: to.Elem, count: 1})
+	c.writeObjectNumber(id, convertedObject{from: p, to: to.Elem, count: 1})
 }
 
-// share writes a pointer or slice so that it still shares its memory with others. Outside
-// linkedUnit, it does so only for the elements of an array. It reports false if it has written
+// writeShared writes a pointer or slice so that it still shares its memory with others. Outside
+// writeLinkedUnit, it does so only for the elements of an array. It reports false if it has written
 // nothing.
-func (c *converter) share(p part, to *codec.Plan) bool {
+func (c *converter) writeShared(p part, to *codec.Plan) bool {
 	if c.keepsLinksOf(p) {
-		return c.link(p, to)
+		return c.writeLink(p, to)
 	}
-	if c.mode != Exact || p.roots > c.roots || to.Elem.MinSize == 0 {
+	hasOtherRoots := p.roots > c.roots // the result lacks some variables of the old unit
+	if c.mode != Exact || hasOtherRoots || to.Elem.MinSize == 0 {
 		return false
 	}
-	r := p.ref()
-	if r.Tag == codec.TagEmpty {
+	ref := p.ref()
+	if ref.Tag == codec.TagEmpty {
 		return false
 	}
-	o := p.Objects[r.Object]
-	if o.Form != codec.FormArray || o.Type != p.desc().Elem || len(r.Steps) > 1 {
-		if r.Tag == codec.TagInterior {
+	array := p.Objects[ref.Object]
+	leadsToElements := array.Form == codec.FormArray && array.Type == p.desc().Elem && len(ref.Steps) <= 1
+	if !leadsToElements {
+		if ref.Tag == codec.TagInterior {
 			c.askForLinks()
 		}
 		return false
 	}
 	// The reference leads into an array: the length and capacity of a slice follow the tag, then
 	// the number of the array, and then the steps to the element.
-	c.out = append(c.out, r.Tag)
+	c.out = append(c.out, ref.Tag)
 	if p.kind() == codec.Slice {
-		c.uint(r.Len)
-		c.uint(r.Len) // the spare capacity stays behind
+		c.putUint(ref.Len)
+		c.putUint(ref.Len) // the spare capacity stays behind
 	}
-	first := p.part(o.Type, o.Offset)
-	c.refer(identity{first, o.Count, to.Elem}, convertedObject{from: first, to: to.Elem, form: codec.FormArray, count: o.Count})
-	for _, index := range r.Steps {
-		c.uint(1) // the number of steps
-		c.uint(index)
+	first := p.part(array.Type, array.Offset)
+	c.writeObjectNumber(identity{part: first, len: array.Count, to: to.Elem}, convertedObject{from: first, to: to.Elem, form: codec.FormArray, count: array.Count})
+	for _, index := range ref.Steps {
+		c.putUint(1) // the number of steps
+		c.putUint(index)
 	}
 	return true
 }
 
-func (c *converter) slice(p part, to *codec.Plan) {
+func (c *converter) writeSlice(p part, to *codec.Plan) {
 	first, n := p.span()
 	// Only the fields of a receiver keep the array behind an empty slice.
 	keepsArray := n > 0 || c.evolution != nil
-	if keepsArray && p.kind() == codec.Slice && c.share(p, to) {
+	if keepsArray && p.kind() == codec.Slice && c.writeShared(p, to) {
 		return
 	}
 	b := valuejson.Builder{Out: c.out}
 	hasMemory := b.SliceExtent(to, n)
 	c.out = b.Out
 	if !hasMemory {
-		c.elements(first, n, to.Elem) // writes nothing, but finds a loss
+		c.writeElements(first, n, to.Elem) // writes nothing, but fails if data would be lost
 		return
 	}
-	c.refer(identity{first, n, to.Elem}, convertedObject{from: first, to: to.Elem, form: codec.FormArray, count: n})
+	c.writeObjectNumber(identity{part: first, len: n, to: to.Elem}, convertedObject{from: first, to: to.Elem, form: codec.FormArray, count: n})
 }
 
-func (c *converter) array(p part, to *codec.Plan) {
+func (c *converter) writeArray(p part, to *codec.Plan) {
 	first, n := p.span()
-	if n > to.Len || (n < to.Len && (c.strict || c.mode == Exact)) {
+	mayPad := !c.strict && c.mode != Exact
+	if n > to.Len || (n < to.Len && !mayPad) {
 		c.fail("%d elements do not fit %s", n, valuejson.DescribeType(to))
 	}
-	c.elements(first, n, to.Elem)
+	c.writeElements(first, n, to.Elem)
 	for i := n; i < to.Len && to.Elem.MinSize > 0; i++ {
-		c.value(part{}, to.Elem) // a zero element
+		c.writeValue(part{}, to.Elem) // a zero element
 	}
 }
 
-func (c *converter) elements(first part, n int, to *codec.Plan) {
-	if first.copiesTo(to) {
-		c.put(first.Data[first.at:first.end(n)])
+// writeElements writes n consecutive values with the element type to.
+func (c *converter) writeElements(first part, n int, to *codec.Plan) {
+	if first.copiesBytewiseTo(to) {
+		c.put(first.Data[first.start:first.end(n)])
 		return
 	}
 	if n > maxSentBytes-len(c.out) {
 		panic(&codec.LimitError{What: "MaxBytes", Limit: maxSentBytes, Got: len(c.out) + n})
 	}
-	for i, x := range first.run(n) {
-		c.step(pathStep{index: i}, x, to)
+	for i, elem := range first.consecutive(n) {
+		c.writeChild(pathStep{index: i}, elem, to)
 	}
 }
 
-// mapBody writes a map or struct as the entries of a map, and returns their number.
-func (c *converter) mapBody(p part, to *codec.Plan) int {
+// writeMapEntries writes a map or struct as the entries of a map, and returns their number.
+func (c *converter) writeMapEntries(p part, to *codec.Plan) int {
 	type mapEntry struct {
 		key   []byte
 		step  pathStep
@@ -519,38 +544,39 @@ func (c *converter) mapBody(p part, to *codec.Plan) int {
 
 		private bool
 	}
-	var list []mapEntry
+	var entries []mapEntry
 	if p.kind() == codec.Struct {
 		c.checkExcluded(p, to)
-		for _, x := range p.named() {
-			if c.lenient && x.hidden && to.Elem.Kind != codec.Interface { // the map has the type of the exported fields
-				c.ignore(x)
+		for _, field := range p.namedParts() {
+			if c.lenient && field.hidden && to.Elem.Kind != codec.Interface { // the map has the type of the exported fields
+				c.ignore(field)
 				continue
 			}
-			list = append(list, mapEntry{key: c.keyFromText(x.name, to.Key), step: pathStep{name: x.name}, value: x.value, private: x.hidden})
+			entries = append(entries, mapEntry{key: c.keyFromText(field.name, to.Key), step: pathStep{name: field.name}, value: field.value, private: field.hidden})
 		}
 	} else {
 		hasText := p.hasNames()
 		for key, value := range p.entries() {
-			list = append(codec.Grow(list, 1), mapEntry{key: c.key(key, to.Key, hasText), step: pathStep{key: key}, value: value})
+			entries = append(codec.Grow(entries, 1), mapEntry{key: c.encodeKey(key, to.Key, hasText), step: pathStep{key: key}, value: value})
 		}
 	}
-	slices.SortFunc(list, func(a, b mapEntry) int { return bytes.Compare(a.key, b.key) })
-	for i, e := range list {
-		if i > 0 && bytes.Equal(e.key, list[i-1].key) {
-			c.fail("the keys %s and %s would become equal", list[i-1].step, e.step)
+	slices.SortFunc(entries, func(a, b mapEntry) int { return bytes.Compare(a.key, b.key) })
+	for i, entry := range entries {
+		if i > 0 && bytes.Equal(entry.key, entries[i-1].key) {
+			c.fail("the keys %s and %s would become equal", entries[i-1].step, entry.step)
 		}
-		c.put(e.key)
-		c.fieldStep(e.step, e.value, to.Elem, e.private)
+		c.put(entry.key)
+		c.writeField(entry.step, entry.value, to.Elem, entry.private)
 	}
-	return len(list)
+	return len(entries)
 }
 
-// key returns the encoding of a map's key.
-func (c *converter) key(p part, to *codec.Plan, hasText bool) []byte {
+// encodeKey returns the encoding of a map's key. hasText reports whether JSON has a text for the
+// key.
+func (c *converter) encodeKey(p part, to *codec.Plan, hasText bool) []byte {
 	switch {
-	case p.copiesTo(to):
-		return p.Data[p.at:p.end(1)]
+	case p.copiesBytewiseTo(to):
+		return p.Data[p.start:p.end(1)]
 	case hasText && to.Kind != codec.Interface && to.Kind != codec.Pointer:
 		return c.keyFromText(p.keyText(), to)
 	}
@@ -559,59 +585,64 @@ func (c *converter) key(p part, to *codec.Plan, hasText bool) []byte {
 	c.out = nil
 	mode := c.mode
 	c.mode = Exact // a struct in an interface must not become a map, which is no valid key
-	c.step(pathStep{key: p}, p, to)
+	c.writeChild(pathStep{key: p}, p, to)
 	key := c.out
-	c.out, c.mode = out, mode
+	c.out = out
+	c.mode = mode
 	return key
 }
 
 func (c *converter) keyFromText(text string, to *codec.Plan) (key []byte) {
 	b := valuejson.Builder{JSON: &valuejson.Document{}, Dynamic: c.dynamic}
-	c.withJSON(func() { key = b.KeyFromText(to, text) })
+	c.failOnJSONError(func() { key = b.KeyFromText(to, text) })
 	return key
 }
 
 // givenMember is a value for a field of a struct, or of its embedded structs.
 type givenMember struct {
-	path  []int
+	path  []int // indexes of the fields that lead to the receiving field
 	value part
 }
 
-// structValue writes a struct or map as a struct.
-func (c *converter) structValue(p part, to *codec.Plan) {
-	if c.mode == Exact && p.kind() == codec.Struct && c.otherVersion(p, to) {
+// writeStruct writes a struct or map as a struct.
+func (c *converter) writeStruct(p part, to *codec.Plan) {
+	if c.mode == Exact && p.kind() == codec.Struct && c.writeOtherVersion(p, to) {
 		return
 	}
-	match := p.match(to)
+	match := p.matchFields(to)
 	given := make([]givenMember, 0, len(to.Fields))
-	// With match.direct, the target has each field under the same Go name. JSON names then need no
-	// look-up. A field that is empty and stands for the result of a JSON method stays zero.
-	if match.direct && (match.sameTags || c.mode == Argument) {
-		for i, x := range p.structFields() {
-			if !valuejson.IsMarshaled(x.desc()) || !x.isZero() {
-				given = append(given, givenMember{match.targets[i : i+1], x})
+	// If the Go names match, JSON names need no look-up. A field whose tag has omitted the result
+	// of its JSON method stays zero.
+	if match.sameGoNames && (match.sameTags || c.mode == Argument) {
+		for i, field := range p.structFields() {
+			if !valuejson.IsMarshaled(field.desc()) || !field.isZero() {
+				given = append(given, givenMember{path: match.targets[i : i+1], value: field})
 			}
 		}
-		c.members(given, to)
+		c.writeMembers(given, to)
 		return
 	}
 	c.checkExcluded(p, to)
-	for _, x := range p.named() {
-		m := findMember(match.members, x)
-		// An argument may lose a hidden field, which JSON lacks too, if another field has arrived.
-		onlyForSender := c.mode == Argument && x.hidden && len(given) > 0
+	for _, field := range p.namedParts() {
+		if target := findMember(match.members, field); target != nil {
+			given = append(given, givenMember{path: target.Path, value: field.value.unquotedFor(target)})
+			continue
+		}
+		// The field has no place. An argument may lose a hidden field, which JSON lacks too, if
+		// another field has arrived. The mode unstated ignores unknown fields as JSON does.
+		onlyForSender := c.mode == Argument && field.hidden && len(given) > 0
+		ignoredByJSON := c.mode == unstated && !c.strict && !field.hidden
+		if onlyForSender || ignoredByJSON {
+			continue
+		}
 		switch {
-		case m != nil:
-			given = append(given, givenMember{m.Path, x.value.receivedBy(m)})
-		// The field is dropped silently.
-		case onlyForSender, c.mode == unstated && !c.strict && !x.hidden:
 		case c.lenient:
-			c.ignore(x)
-		case (c.strict && !x.hidden) || !x.value.content().isZero():
-			c.fail("%s has no field %q", valuejson.DescribeType(to), valuejson.Shorten(x.name))
+			c.ignore(field)
+		case (c.strict && !field.hidden) || !field.value.content().isZero():
+			c.fail("%s has no field %q", valuejson.DescribeType(to), valuejson.Shorten(field.name))
 		}
 	}
-	c.members(given, to)
+	c.writeMembers(given, to)
 }
 
 // checkExcluded refuses to lose a filled field with the tag `json:"-"` in the mode Exact. Such a
@@ -620,24 +651,25 @@ func (c *converter) checkExcluded(p part, to *codec.Plan) {
 	if c.mode != Exact {
 		return
 	}
-	for i, x := range p.structFields() {
+	for i, field := range p.structFields() {
 		switch f := p.plan().Fields[i]; {
-		case reflect.StructTag(f.Tag).Get("json") == "-" && !x.isZero():
+		case reflect.StructTag(f.Tag).Get("json") == "-" && !field.isZero():
 			c.fail("%s cannot hold the field %s, which has no name in JSON", valuejson.DescribeType(to), f.Name)
 		case f.Embedded:
-			c.checkExcluded(x, to)
+			c.checkExcluded(field, to)
 		}
 	}
 }
 
-// otherVersion writes a struct as another version of its type. It reports false if a filled field
-// has no place under its Go name, but the types have different names, so that the names of JSON may
-// match.
-func (c *converter) otherVersion(p part, to *codec.Plan) bool {
-	given, lost := p.placed(p.placesIn(to), make([]givenMember, 0, len(to.Fields)))
+// writeOtherVersion writes a struct as another version of its type, whose fields match by their Go
+// names. If a filled field has no place, it refuses the value, unless the types have different
+// names and c.links is nil. It then writes nothing and reports false, so that the caller can try
+// the names of JSON.
+func (c *converter) writeOtherVersion(p part, to *codec.Plan) bool {
+	given, lost := p.appendPlaced(p.placesIn(to), make([]givenMember, 0, len(to.Fields)))
 	switch {
 	case lost == "":
-		c.members(given, to)
+		c.writeMembers(given, to)
 	case c.links != nil:
 		c.fail("field %s is gone from %s, and the line %s would discard its data", lost, valuejson.DescribeType(to), schema.RemovedField(lost))
 	case p.desc().Name == to.Name:
@@ -646,68 +678,74 @@ func (c *converter) otherVersion(p part, to *codec.Plan) bool {
 	return lost == ""
 }
 
-// members writes a struct. The fields that are not given are zero.
-func (c *converter) members(given []givenMember, to *codec.Plan) {
+// writeMembers writes a struct. The fields that are not given are zero.
+func (c *converter) writeMembers(given []givenMember, to *codec.Plan) {
 	for i, f := range to.Fields {
-		var own part
-		var inner []givenMember
-		for _, g := range given {
+		var value part             // for the field as a whole
+		var promoted []givenMember // for the fields of an embedded struct
+		for _, candidate := range given {
+			if candidate.path[0] != i {
+				continue
+			}
 			switch {
-			case g.path[0] != i: // it belongs to another field
-			case len(g.path) > 1:
-				inner = append(inner, givenMember{g.path[1:], g.value})
-			case own.exists() && f.Name != "_":
+			case len(candidate.path) > 1:
+				promoted = append(promoted, givenMember{path: candidate.path[1:], value: candidate.value})
+			case value.exists() && f.Name != "_":
 				c.fail("the field %s would get two values", f.Name)
 			default:
-				own = g.value
+				value = candidate.value
 			}
 		}
 		switch {
-		case inner == nil:
-			c.fieldStep(pathStep{name: f.Name}, own, f.Plan, isPrivateField(f.Name, f.Embedded))
+		case promoted == nil:
+			c.writeField(pathStep{name: f.Name}, value, f.Plan, isPrivateField(f.Name, f.Embedded))
 		case f.Plan.Kind != codec.Pointer:
-			c.members(inner, f.Plan)
+			c.writeMembers(promoted, f.Plan)
 		case f.Plan.Elem.MinSize == 0:
 			c.out = append(c.out, codec.TagEmpty)
-		default:
+		default: // an embedded pointer, whose target becomes a new object
 			c.out = append(c.out, codec.TagWhole)
-			c.refer(identity{}, convertedObject{to: f.Plan.Elem, count: 1, given: inner})
+			c.writeObjectNumber(identity{}, convertedObject{to: f.Plan.Elem, count: 1, given: promoted})
 		}
 	}
 }
 
-func (c *converter) interfaceValue(p part, to *codec.Plan) {
-	x := p.content()
+// writeInterface writes a part as the content of an interface, and chooses the type that the
+// interface holds.
+func (c *converter) writeInterface(p part, to *codec.Plan) {
+	content := p.content()
 	// The content of an interface is an interface only if it is nil.
-	if x.kind() == codec.Interface {
+	if content.kind() == codec.Interface {
 		c.out = append(c.out, codec.TagNil)
 		return
 	}
 	if c.evolution != nil {
-		c.evolvedInterface(p)
+		c.writeEvolvedInterface(p)
 		return
 	}
-	held := x.plan()
+	held := content.plan()
+	hasMethods := to.ID != "any"
 	switch {
-	case to.ID != "any" && x.isNil():
+	case hasMethods && content.isNil():
 		held = nil
-	case to.ID != "any" && !implementsInterface(p, to):
+	case hasMethods && !implementsInterface(p, to):
 		c.fail("a %s does not fit %s", codec.ShortID(held), valuejson.DescribeType(to))
-	case to.ID != "any", c.mode.keepsType(p): // the value keeps its own type
+	case hasMethods, c.mode.keepsType(p):
+		// The value keeps its own type.
 	case c.mode == Exact && p.kind() == codec.Interface:
 		c.fail("an interface holds a %s, and only its own program knows that type", codec.ShortID(held))
 	default:
-		x = c.withoutPointers(x)
-		c.withJSON(func() { held = x.looseType() })
+		content = c.withoutPointers(content)
+		c.failOnJSONError(func() { held = content.looseType() })
 	}
 	if held == nil {
 		c.out = append(c.out, codec.TagNil)
 		return
 	}
-	if !isKnown(held) {
+	if !isDecodableEverywhere(held) {
 		c.fail("a %s does not fit an interface", codec.ShortID(held))
 	}
 	c.out = append(c.out, codec.TagWhole)
-	c.uint(c.dynamic.Add(held))
-	c.value(x, held)
+	c.putUint(c.dynamic.Add(held))
+	c.writeValue(content, held)
 }

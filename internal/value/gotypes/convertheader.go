@@ -20,27 +20,30 @@ import (
 // keepsBodies reports whether a part is a whole unit that needs only another header. Its types and
 // the types of the table may differ only in their names and tags.
 func (m Mode) keepsBodies(p part, table *codec.TypeTable) bool {
-	if !p.isRoot() || staticTypes(p.Data) != len(table.Plans) {
+	if !p.isOnlyRoot() || staticTypeCount(p.Data) != len(table.Plans) {
 		return false
 	}
-	// is reports whether a component has the same number in both tables. pl is nil if the type has
-	// no such component.
-	is := func(number int, pl *codec.Plan) bool {
+	// hasNumber reports whether a component has the same number in both tables. pl is nil if the
+	// type has no such component.
+	hasNumber := func(number int, pl *codec.Plan) bool {
 		return pl == nil || (number < len(table.Plans) && table.Plans[number].ID == pl.ID)
 	}
+	isSameField := func(f codec.FieldDesc, g codec.Field) bool { return f.Name == g.Name && hasNumber(f.Type, g.Plan) }
 	for i, to := range table.Plans {
-		d := &p.Descs[i]
+		from := &p.Descs[i]
 		// The name of an opaque type or of a standard type with its own JSON decides how to read
 		// it.
-		nameCounts := d.Kind == codec.Opaque || d.Pkg == valuejson.StdPath || to.Pkg == valuejson.StdPath
+		nameCounts := from.Kind == codec.Opaque || from.Pkg == valuejson.StdPath || to.Pkg == valuejson.StdPath
 		switch {
-		case d.Kind != to.Kind, d.Len != to.Len, !is(d.Key, to.Key), !is(d.Elem, to.Elem):
+		case from.Kind != to.Kind, from.Len != to.Len, !hasNumber(from.Key, to.Key), !hasNumber(from.Elem, to.Elem):
 			return false
-		case nameCounts && (d.Pkg != to.Pkg || d.Name != to.Name):
+		case nameCounts && (from.Pkg != to.Pkg || from.Name != to.Name):
 			return false
-		case d.Kind == codec.Function, d.Kind == codec.Interface && (m != Exact || d.Text != to.ID):
+		case from.Kind == codec.Function:
 			return false
-		case !slices.EqualFunc(d.Fields, to.Fields, func(f codec.FieldDesc, g codec.Field) bool { return f.Name == g.Name && is(f.Type, g.Plan) }):
+		case from.Kind == codec.Interface && (m != Exact || from.Text != to.ID): // its content may get another type
+			return false
+		case !slices.EqualFunc(from.Fields, to.Fields, isSameField):
 			return false
 		case to.HasMessageFields() && !codec.NamesKeepMeaning(p.planner.PlanOf(i), to):
 			return false
@@ -69,28 +72,32 @@ func (u *openUnit) keepsIdentity(number int, table *codec.TypeTable, seen map[in
 		return true
 	}
 	seen[number] = true
-	d, old := &u.Descs[number], u.planner.PlanOf(number)
+	desc, old := &u.Descs[number], u.planner.PlanOf(number)
 	switch {
-	case number >= len(table.Plans):
-		if _, isRepeated := table.Lookup(old); isRepeated || !isKnown(old) { // a unit describes each type once
+	case number >= len(table.Plans): // the type is described behind the static header
+		if _, isRepeated := table.Lookup(old); isRepeated || !isDecodableEverywhere(old) { // a unit describes each type once
 			return false
 		}
 	case old.Name != "" || table.Plans[number].Name != "":
 		return hasNameOf(old, table.Plans[number])
-	case !slices.EqualFunc(old.Fields, table.Plans[number].Fields, haveSameMarks):
+	case !slices.EqualFunc(old.Fields, table.Plans[number].Fields, haveSameTagAndEmbedding):
 		return false
 	}
-	changes := func(part *codec.Plan, number int) bool { return part != nil && !u.keepsIdentity(number, table, seen) }
-	for i, f := range d.Fields {
+	changes := func(component *codec.Plan, number int) bool {
+		return component != nil && !u.keepsIdentity(number, table, seen)
+	}
+	for i, f := range desc.Fields {
 		if changes(old.Fields[i].Plan, f.Type) {
 			return false
 		}
 	}
-	return !changes(old.Key, d.Key) && !changes(old.Elem, d.Elem)
+	return !changes(old.Key, desc.Key) && !changes(old.Elem, desc.Elem)
 }
 
-// haveSameMarks reports whether two fields agree in their tags and in being embedded.
-func haveSameMarks(f, g codec.Field) bool { return f.Tag == g.Tag && f.Embedded == g.Embedded }
+// haveSameTagAndEmbedding reports whether two fields agree in their tags and in being embedded.
+func haveSameTagAndEmbedding(f, g codec.Field) bool {
+	return f.Tag == g.Tag && f.Embedded == g.Embedded
+}
 
 // hasNameOf reports whether a stored type has the name of another type. The geo.Point of a client
 // is Point or geo_Point in a namespace.
@@ -102,10 +109,13 @@ func hasNameOf(stored, to *codec.Plan) bool {
 	return stored.Pkg == to.Pkg && stored.Name == to.Name
 }
 
-// staticTypes returns the number of types in the static header of a unit with one root. The count
+// typeCountOffset is the place of the number of static types in a unit with one root. That number
 // follows two bytes: the version and the number of roots.
-func staticTypes(unit []byte) int {
-	r := codec.Reader{Data: unit, Offset: 2}
+const typeCountOffset = 2
+
+// staticTypeCount returns the number of types in the static header of a unit with one root.
+func staticTypeCount(unit []byte) int {
+	r := codec.Reader{Data: unit, Offset: typeCountOffset}
 	return r.Int()
 }
 
@@ -114,8 +124,8 @@ func withHeader(unit, header []byte) []byte {
 	if bytes.HasPrefix(unit, header) {
 		return unit
 	}
-	r := codec.Reader{Data: unit, Offset: 2}
-	r.ReadTypes(nil, r.Int()) // skips the types, and the next line skips the type number of the root
-	r.Int()
+	r := codec.Reader{Data: unit, Offset: typeCountOffset}
+	r.ReadTypes(nil, r.Int()) // skips the types
+	r.Int()                   // skips the type number of the root
 	return codec.AppendBytes(slices.Clone(header), unit[r.Offset:])
 }

@@ -17,11 +17,11 @@ import (
 
 // links is the state of a converter that keeps all references.
 type links struct {
-	unit      *openUnit
-	targets   map[location][]*linkTarget // one for each new type
-	mapTypes  map[int]string             // ids of the new types, by the numbers of the old maps
-	rewritten map[int]string             // names of the protobuf fields that get a copy, by the numbers of their old objects
-	hasCopies bool                       // some target is only a part of its old object, so a second pass is needed
+	unit            *openUnit
+	targets         map[location][]*linkTarget // one for each new type
+	mapTypes        map[int]string             // ids of the new types, by the numbers of the old maps
+	rewritten       map[int]string             // names of the protobuf fields that get a copy, by the numbers of their old objects
+	needsSecondPass bool                       // some target is only a part of its old object
 }
 
 // location is a value in the old unit, or with codec.FormArray all elements of an array.
@@ -31,12 +31,12 @@ type location struct {
 	form   codec.Form
 }
 
-func locationOf(object int, steps []int, f codec.Form) location {
+func locationOf(object int, steps []int, form codec.Form) location {
 	var text []byte
 	for _, step := range steps {
 		text = binary.AppendUvarint(text, uint64(step))
 	}
-	return location{object, string(text), f}
+	return location{object: object, steps: string(text), form: form}
 }
 
 // linkTarget is a location that can become an object of the result.
@@ -50,18 +50,18 @@ type linkTarget struct {
 
 const unnumbered = -1
 
-// askForLinks records that the value needs linkedUnit, or refuses it if its two types are no
+// askForLinks records that the value needs writeLinkedUnit, or refuses it if its two types are no
 // versions of each other.
 func (c *converter) askForLinks() {
-	if root := c.objects[0]; !root.from.isRoot() || !root.from.isVersionOf(root.to) {
+	if root := c.objects[0]; !root.from.isOnlyRoot() || !root.from.isVersionOf(root.to) {
 		c.fail("a reference into another part of the value needs types with the same fields on both sides")
 	}
 	c.needsLinks = true
 }
 
-// linkedUnit converts the roots of an old unit to other versions of their types, and keeps all
+// writeLinkedUnit converts the roots of an old unit to other versions of their types, and keeps all
 // references into other values.
-func (c *converter) linkedUnit(old *openUnit, roots []convertedObject, table *codec.TypeTable, header []byte) []byte {
+func (c *converter) writeLinkedUnit(old *openUnit, roots []convertedObject, table *codec.TypeTable, header []byte) []byte {
 	c.links = &links{unit: old, targets: map[location][]*linkTarget{}, mapTypes: map[int]string{}, rewritten: map[int]string{}}
 	for i, root := range roots {
 		if root.from.exists() {
@@ -69,56 +69,59 @@ func (c *converter) linkedUnit(old *openUnit, roots []convertedObject, table *co
 		}
 	}
 	pass := func() []byte {
-		c.objects, c.current, c.out = slices.Clone(roots), 0, c.out[:0]
-		return c.unit(table, header)
+		c.objects = slices.Clone(roots)
+		c.current = 0
+		c.out = c.out[:0]
+		return c.writeUnit(table, header)
 	}
 	unit := pass()
 	c.warnOfRewritten()
-	if !c.links.hasCopies {
+	if !c.links.needsSecondPass {
 		return unit
 	}
 	// The second pass numbers all objects again, except for the roots.
 	for _, list := range c.links.targets {
-		for _, t := range list {
-			if t.number >= len(roots) {
-				t.number = unnumbered
+		for _, target := range list {
+			if target.number >= len(roots) {
+				target.number = unnumbered
 			}
 		}
 	}
 	return pass()
 }
 
-// link writes a pointer or slice that is not nil. It reports false if one of the versions has no
-// memory behind it.
-func (c *converter) link(p part, to *codec.Plan) bool {
-	r, want := p.ref(), to.Elem
+// writeLink writes a pointer or slice that is not nil. It reports false if one of the versions has
+// no memory behind it.
+func (c *converter) writeLink(p part, to *codec.Plan) bool {
+	ref := p.ref()
+	want := to.Elem                                // the new type of the value to which the reference leads
 	isEmpty := want.MinSize == 0 && want.Size == 0 // a struct of caches has memory, but no bytes
 	if isEmpty {
 		return false
 	}
 	isSlice := p.kind() == codec.Slice
-	if r.Tag == codec.TagEmpty {
-		hasValues := !isSlice || r.Len > 0
-		if hasValues && c.evolution != nil {
+	if ref.Tag == codec.TagEmpty {
+		hasValues := !isSlice || ref.Len > 0
+		if hasValues && c.evolution != nil { // the old type had no memory, but the new one has
 			codec.WarnOfFirstField(c.evolution.types, want)
 		}
 		return false
 	}
-	if isSlice && r.Tag == codec.TagWhole {
-		r.Steps = []int{0} // such a slice begins with element 0 of its array
+	if isSlice && ref.Tag == codec.TagWhole {
+		ref.Steps = []int{0} // such a slice begins with element 0 of its array
 	}
-	typ, _ := p.SeekRef(r)
+	targetType, _ := p.SeekRef(ref)
 	elem := &p.Descs[p.desc().Elem]
 	pointsToArray := !isSlice && elem.Kind == codec.Array && want.Kind == codec.Array
 	// A pointer that was converted from a slice: its steps lead to the first element.
-	if pointsToArray && elem.Elem == typ {
+	if pointsToArray && elem.Elem == targetType {
 		want = want.Elem
 	}
-	t, steps := c.outermost(r, want)
-	if t == nil {
-		t, steps = c.links.add(r, want)
+	target, steps := c.outermostTarget(ref, want)
+	if target == nil {
+		target, steps = c.links.addTarget(ref, want)
 	}
-	if isSlice && t.form == codec.FormArray && slices.Equal(steps, []int{0}) {
+	if isSlice && target.form == codec.FormArray && slices.Equal(steps, []int{0}) {
 		steps = nil // element 0 is written as a reference to the whole array
 	}
 	if len(steps) == 0 {
@@ -127,67 +130,72 @@ func (c *converter) link(p part, to *codec.Plan) bool {
 		c.out = append(c.out, codec.TagInterior)
 	}
 	if c.evolution == nil { // only a receiver keeps spare capacity
-		r.Cap = r.Len
+		ref.Cap = ref.Len
 	}
 	if isSlice {
-		c.uint(r.Len)
-		c.uint(r.Cap)
+		c.putUint(ref.Len)
+		c.putUint(ref.Cap)
 	}
-	c.referInto(t, steps)
+	c.writeTargetAndSteps(target, steps)
 	return true
 }
 
-// referInto writes the number of a target, and the steps into it.
-func (c *converter) referInto(t *linkTarget, steps []int) {
-	if t.number == unnumbered {
-		t.number = len(c.objects)
-		c.refer(identity{}, convertedObject{from: t.from, to: t.to, form: t.form, count: t.count})
+// writeTargetAndSteps writes the number of a target, and the steps into it.
+func (c *converter) writeTargetAndSteps(target *linkTarget, steps []int) {
+	if target.number == unnumbered {
+		target.number = len(c.objects)
+		c.writeObjectNumber(identity{}, convertedObject{from: target.from, to: target.to, form: target.form, count: target.count})
 	} else {
-		c.uint(t.number)
+		c.putUint(target.number)
 	}
 	if len(steps) > 0 {
-		c.uint(len(steps))
+		c.putUint(len(steps))
 	}
 	for _, step := range steps {
-		c.uint(step)
+		c.putUint(step)
 	}
 }
 
-// outermost returns the outermost target that contains the value of a reference with the wanted new
-// type, and the new steps from that target to the value. The target is nil if there is none.
-func (c *converter) outermost(r codec.Reference, want *codec.Plan) (*linkTarget, []int) {
-	for depth := range len(r.Steps) + 1 {
-		for _, f := range []codec.Form{codec.FormSingle, codec.FormArray} {
-			for _, t := range c.links.targets[locationOf(r.Object, r.Steps[:depth], f)] {
-				switch steps, found := c.follow(t, r.Steps[depth:], want); {
-				case found == nil: // the new version of this target lacks the value
-				case found.ID == want.ID:
-					return t, steps
-				default:
-					c.warnOfSplit(found.ID, want.ID)
+// outermostTarget returns the outermost target that contains the value of a reference with the
+// wanted new type, and the new steps from that target to the value. The target is nil if there is
+// none.
+func (c *converter) outermostTarget(ref codec.Reference, want *codec.Plan) (*linkTarget, []int) {
+	for depth := range len(ref.Steps) + 1 {
+		for _, form := range []codec.Form{codec.FormSingle, codec.FormArray} {
+			for _, target := range c.links.targets[locationOf(ref.Object, ref.Steps[:depth], form)] {
+				steps, newType := c.translateSteps(target, ref.Steps[depth:], want)
+				if newType == nil { // the new version of this target lacks the value
+					continue
 				}
+				if newType.ID == want.ID {
+					return target, steps
+				}
+				c.warnOfSplit(newType.ID, want.ID)
 			}
 		}
 	}
 	return nil, nil
 }
 
-// add makes a target of the value of a reference. For an element it takes the whole array, which
-// other references can share.
-func (l *links) add(r codec.Reference, to *codec.Plan) (t *linkTarget, steps []int) {
-	t = &linkTarget{to: to, number: unnumbered}
-	outer := r.Steps
-	if l.leadsToElement(r) {
-		last := len(r.Steps) - 1
-		t.form, outer, steps = codec.FormArray, r.Steps[:last], r.Steps[last:]
-		r.Steps = append(slices.Clone(outer), 0)
+// addTarget makes a target of the value of a reference. For an element it takes the whole array,
+// which other references can share.
+func (l *links) addTarget(ref codec.Reference, to *codec.Plan) (target *linkTarget, steps []int) {
+	target = &linkTarget{to: to, number: unnumbered}
+	outer := ref.Steps // from the old object to the target
+	if l.leadsToElement(ref) {
+		last := len(ref.Steps) - 1
+		target.form = codec.FormArray
+		outer, steps = ref.Steps[:last], ref.Steps[last:]
+		ref.Steps = append(slices.Clone(outer), 0) // the target begins with element 0
 	}
-	typ, count := l.unit.SeekRef(r)
-	t.from, t.count = l.unit.part(typ, l.unit.Offset), count
-	at := locationOf(r.Object, outer, t.form)
-	l.targets[at] = append(l.targets[at], t)
-	l.hasCopies = l.hasCopies || len(outer) > 0 || t.form != l.unit.Objects[r.Object].Form
-	return t, steps
+	typ, count := l.unit.SeekRef(ref)
+	target.from, target.count = l.unit.part(typ, l.unit.Offset), count
+	loc := locationOf(ref.Object, outer, target.form)
+	l.targets[loc] = append(l.targets[loc], target)
+	if len(outer) > 0 || target.form != l.unit.Objects[ref.Object].Form {
+		l.needsSecondPass = true
+	}
+	return target, steps
 }
 
 // leadsToElement reports whether the last step of a reference is an index of an array.
@@ -203,54 +211,60 @@ func (l *links) leadsToElement(r codec.Reference) bool {
 	return l.unit.Descs[typ].Kind == codec.Array
 }
 
-// follow returns the new steps and the new type of the value behind some old steps. The type is nil
-// if the target lacks that value.
-func (c *converter) follow(t *linkTarget, old []int, want *codec.Plan) (steps []int, to *codec.Plan) {
-	if t.form == codec.FormArray {
-		if len(old) == 0 {
+// translateSteps takes the steps from a target to a value in the old version. It returns the steps
+// to that value in the new version, and its new type. The type is nil if the new version lacks the
+// value.
+func (c *converter) translateSteps(target *linkTarget, oldSteps []int, want *codec.Plan) (steps []int, to *codec.Plan) {
+	if target.form == codec.FormArray {
+		if len(oldSteps) == 0 {
 			return nil, nil
 		}
-		steps, old = []int{old[0]}, old[1:]
+		steps = []int{oldSteps[0]}
+		oldSteps = oldSteps[1:]
 	}
-	p, to := t.from, t.to
-	for len(old) > 0 {
+	p, to := target.from, target.to
+	for len(oldSteps) > 0 {
 		if p.kind() != to.Kind {
 			return nil, nil
 		}
 		if p.kind() == codec.Array {
-			steps, old = append(steps, old[0]), old[1:]
-			p, to = p.part(p.desc().Elem, 0), to.Elem
+			steps = append(steps, oldSteps[0]) // an index stays the same
+			oldSteps = oldSteps[1:]
+			p, to = p.typeOnly(p.desc().Elem), to.Elem
 			continue
 		}
-		at := place{inner: c.placesOfFields(p, to)}
-		for ; at.inner != nil && len(old) > 0; old = old[1:] {
-			at, p = at.inner[old[0]], p.part(p.desc().Fields[old[0]].Type, 0)
+		// Descend through the old embedded structs to the place of a field.
+		fieldPlace := place{inner: c.placesOfFields(p, to)}
+		for ; fieldPlace.inner != nil && len(oldSteps) > 0; oldSteps = oldSteps[1:] {
+			fieldPlace = fieldPlace.inner[oldSteps[0]]
+			p = p.typeOnly(p.desc().Fields[oldSteps[0]].Type)
 		}
 		// The reference leads to an embedded struct. Only its fields have places, and its name
 		// changes with its type, so the struct is found by its new type.
-		if at.inner != nil {
+		if fieldPlace.inner != nil {
 			paths := pathsToEmbedded(to, want)
 			if len(paths) != 1 {
 				return nil, to
 			}
-			at.path = paths[0]
+			fieldPlace.path = paths[0]
 		}
-		if at.path == nil {
+		if fieldPlace.path == nil {
 			return nil, nil
 		}
-		steps, to = append(steps, at.path...), fieldByPath(to, at.path)
+		steps = append(steps, fieldPlace.path...)
+		to = fieldByPath(to, fieldPlace.path)
 	}
 	return steps, to
 }
 
 // placesOfFields is placesIn that also follows the renamed fields of a protobuf message.
 func (c *converter) placesOfFields(p part, to *codec.Plan) []place {
-	if !c.convertsByNumbers(p, to) {
+	if !c.needsProtobufRules(p, to) {
 		return p.placesIn(to)
 	}
 	places := make([]place, len(p.desc().Fields))
 	for _, f := range c.fieldsOfMessage(p.plan()) {
-		if target := c.targetOf(f, to); f.Number > 0 && target != nil {
+		if target := c.targetOf(f, to); f.Number > 0 && target != nil { // a oneof has the number 0
 			places[f.Index].path = []int{target.Index}
 		}
 	}
@@ -260,21 +274,22 @@ func (c *converter) placesOfFields(p part, to *codec.Plan) []place {
 // pathsToEmbedded returns the paths to the embedded structs that have a type.
 func pathsToEmbedded(pl *codec.Plan, want *codec.Plan) (paths [][]int) {
 	for i, f := range pl.Fields {
-		switch {
-		case !promotesField(pl, f):
-		case f.Plan.ID == want.ID:
+		if !promotesField(pl, f) {
+			continue
+		}
+		if f.Plan.ID == want.ID {
 			paths = append(paths, []int{i})
-		default:
-			for _, inner := range pathsToEmbedded(f.Plan, want) {
-				paths = append(paths, append([]int{i}, inner...))
-			}
+			continue
+		}
+		for _, inner := range pathsToEmbedded(f.Plan, want) {
+			paths = append(paths, append([]int{i}, inner...))
 		}
 	}
 	return paths
 }
 
 // keepsLinksOf reports whether a part belongs to the unit whose references the converter keeps. The
-// temporary units that byText makes from JSON do not.
+// temporary units that writeViaJSON makes from JSON do not.
 func (c *converter) keepsLinksOf(p part) bool { return c.links != nil && c.links.unit == p.openUnit }
 
 // checkMapType warns if a map gets two new types.
@@ -284,9 +299,9 @@ func (c *converter) checkMapType(p part, to *codec.Plan) {
 	}
 }
 
-// warnOfSplit names the new types of two references to one value. Go cannot share memory between
-// them. It does not refuse the value: the check of a deployment sees only types, so the new version
-// is already deployed, and the object could no longer be loaded.
+// warnOfSplit warns that two references to one value have different new types, which cannot share
+// memory in Go. It does not refuse the value: the check of a deployment sees only types, so the new
+// version is already deployed, and the object could no longer be loaded.
 func (c *converter) warnOfSplit(one, other string) {
 	if c.warn != nil {
 		c.warn("two places that shared their memory now have the types " + codec.DeclaredName(one) + " and " + codec.DeclaredName(other) +

@@ -12,15 +12,20 @@ import (
 )
 
 // This file converts between two versions of a protobuf message, whose fields match by name or
-// number. A field that has kept its shape stays a field, with all its sharing. Any other one joins
-// the unknown fields in the wire format, from which the decoder takes what the new version knows
-// (see learnFields in package codec).
+// number. The shape of a field is its nesting of pointers, lists and maps. A field that has kept
+// its shape is converted like any Go value, and keeps its shared memory. Any other field is
+// appended, in the wire format, to the message's unknown fields, from which the decoder takes what
+// the new version knows (see reparseUnknownFields in package codec).
+//
+// A message of protobuf's Opaque API has a presence bit for each field, which marks that field as
+// set. An edit of the message can give a field another bit.
 
 // isMessageVersion reports whether a type is another version of a part's message. Either side can
 // be the string in which a message stores itself. Two messages with different names may be
-// unrelated, so each stored field must keep its name and its number. With inReceiver, a stored
-// field may also be gone, because the user has replaced one message by the other there.
-func (p part) isMessageVersion(to *codec.Plan, inReceiver bool) bool {
+// unrelated, so each stored field must keep its name and its number. If allowRemoved is set, a
+// stored field may also be gone. That suits the fields of a receiver, where the user has replaced
+// one message by the other.
+func (p part) isMessageVersion(to *codec.Plan, allowRemoved bool) bool {
 	if !isNamedString(to) && !to.HasMessageFields() {
 		return false
 	}
@@ -39,7 +44,7 @@ func (p part) isMessageVersion(to *codec.Plan, inReceiver bool) bool {
 	return !slices.ContainsFunc(codec.MessageFields(from.Fields), func(f codec.MessageField) bool {
 		i := slices.IndexFunc(targets, func(g codec.MessageField) bool { return g.Name == f.Name })
 		if i < 0 {
-			return !inReceiver
+			return !allowRemoved
 		}
 		return targets[i].Number != f.Number
 	})
@@ -58,19 +63,18 @@ func haveSameName(a, b *codec.Plan) bool {
 
 // messageCache has what a converter has found out about the types of messages.
 type messageCache struct {
-	byNumbers map[[2]*codec.Plan]bool
-	fields    map[*codec.Plan][]codec.MessageField
+	needsRules map[[2]*codec.Plan]bool              // results of needsProtobufRules
+	fields     map[*codec.Plan][]codec.MessageField // results of fieldsOfMessage
 }
 
-// convertsByNumbers reports whether a part is a message that needs more than the rules for structs.
-func (c *converter) convertsByNumbers(p part, to *codec.Plan) bool {
-	if !hasMessageText(to) && !to.HasMessageFields() {
+// needsProtobufRules reports whether a part is a message that needs more than the rules for
+// structs.
+func (c *converter) needsProtobufRules(p part, to *codec.Plan) bool {
+	if !isSelfStoredMessage(to) && !to.HasMessageFields() {
 		return false
 	}
 	from := p.plan()
-	return cached(&c.messages.byNumbers, [2]*codec.Plan{from, to}, func() bool {
-		// In protobuf's Opaque API, each field has a presence bit that marks it as set. An edit of
-		// the message can give a field another bit.
+	return cached(&c.messages.needsRules, [2]*codec.Plan{from, to}, func() bool {
 		bitsMove := from.FieldIndex(codec.PresenceField) >= 0 && !codec.NamesKeepMeaning(from, to)
 		isVersion := p.isMessageVersion(to, c.evolution != nil)
 		if bitsMove && !isVersion {
@@ -84,14 +88,17 @@ func (c *converter) convertsByNumbers(p part, to *codec.Plan) bool {
 	})
 }
 
-// hasMessageText reports whether a type is a message that stores itself.
-func hasMessageText(pl *codec.Plan) bool { return codec.StoresItself(pl) && codec.IsMessage(pl.Type) }
+// isSelfStoredMessage reports whether a type is a message that stores itself.
+func isSelfStoredMessage(pl *codec.Plan) bool {
+	return codec.StoresItself(pl) && codec.IsMessage(pl.Type)
+}
 
 // haveSameShape reports whether two fields of messages have their pointers, lists and maps at the
 // same places.
 func haveSameShape(from, to *codec.Plan) bool {
 	const maxLevels = 4 // as in *[]*Item
-	isNumber := func(pl *codec.Plan) bool { return isReal(pl.Kind) && pl.Kind != codec.Uint8 }
+	// A uint8 is the element of a bytes field, and no number of protobuf.
+	isNumber := func(pl *codec.Plan) bool { return isRealKind(pl.Kind) && pl.Kind != codec.Uint8 }
 	for range maxLevels {
 		switch {
 		case isNumber(from):
@@ -170,77 +177,86 @@ func keepsFieldType(from, to *codec.Plan) bool {
 
 // checkTarget handles a field whose name and number lead to different fields. The types do not tell
 // whether the author has renumbered the fields or renamed them.
-func (c *converter) checkTarget(v messageValue, from, to *codec.Plan) {
-	keepsTarget := func(f codec.MessageField) bool { return f.Name == v.target.Name && c.targetOf(f, to) == v.target }
-	hasOldNumber := func(g codec.MessageField) bool { return g.Number == v.Number }
+func (c *converter) checkTarget(field messageValue, from, to *codec.Plan) {
+	keepsTarget := func(f codec.MessageField) bool {
+		return f.Name == field.target.Name && c.targetOf(f, to) == field.target
+	}
+	hasOldNumber := func(g codec.MessageField) bool { return g.Number == field.Number }
 	switch {
-	case v.Name != v.target.Name && slices.ContainsFunc(c.fieldsOfMessage(from), keepsTarget):
-		c.fail("the field %s is gone, and the field %s has taken its number", v.Name, v.target.Name)
-	case v.Number == v.target.Number: // nothing is in doubt
-	case v.undecoded != nil:
-		c.fail("the lazy field %s has another number", v.Name)
+	case field.Name != field.target.Name && slices.ContainsFunc(c.fieldsOfMessage(from), keepsTarget):
+		c.fail("the field %s is gone, and the field %s has taken its number", field.Name, field.target.Name)
+	case field.Number == field.target.Number:
+		return // nothing is in doubt
+	case field.undecoded != nil:
+		c.fail("the lazy field %s has another number", field.Name)
 	case c.warn != nil && slices.ContainsFunc(c.fieldsOfMessage(to), hasOldNumber):
-		c.warn("the field " + v.Name + " of " + valuejson.DescribeType(to) + " keeps its value, although another field has taken its number: " +
+		c.warn("the field " + field.Name + " of " + valuejson.DescribeType(to) + " keeps its value, although another field has taken its number: " +
 			"if values must follow their numbers, use no old name for another number")
 	}
 }
 
-// message writes a part for which convertsByNumbers is true.
-func (c *converter) message(p part, to *codec.Plan) {
-	if hasMessageText(to) {
+// writeMessage writes a part for which needsProtobufRules is true.
+func (c *converter) writeMessage(p part, to *codec.Plan) {
+	if isSelfStoredMessage(to) {
 		wire := c.appendMessage(nil, p, codec.PlanOfReflect(to.Type), 0)
 		c.put(codec.AppendString(nil, protobufFormat.prefix+base64.StdEncoding.EncodeToString(wire)))
 		return
 	}
-	values, unknown := c.readMessage(p, to)
-	kept, bits := make([]part, len(to.Fields)), map[int]int{}
-	for _, v := range values {
+	fields, unknown := c.readMessage(p, to)
+	// Divide the stored fields into those that stay fields, and those that join the unknown ones.
+	kept := make([]part, len(to.Fields)) // by the indexes of the new fields
+	presenceWords := map[int]int{}
+	for _, field := range fields {
 		switch {
-		case c.staysField(v, to):
-			kept[v.target.Index] = v.container
-			if v.marked {
-				bits[v.target.Bit/codec.PresenceWord] |= 1 << (v.target.Bit % codec.PresenceWord)
+		case c.staysField(field, to):
+			kept[field.target.Index] = field.container
+			if field.marked {
+				presenceWords[field.target.Bit/codec.PresenceWord] |= 1 << (field.target.Bit % codec.PresenceWord)
 			}
 		case to.IsMessage:
-			unknown = c.appendField(unknown, v, 0)
+			unknown = c.appendField(unknown, field, 0)
 		default: // cells would not find the value among the unknown fields
-			c.fail("%s has no field %q of that type", valuejson.DescribeType(to), v.Field.Name)
+			c.fail("%s has no field %q of that type", valuejson.DescribeType(to), field.Field.Name)
 		}
 	}
 	for i, f := range to.Fields {
+		isPresence := f.Name == codec.PresenceField && f.Plan.Kind == codec.Array &&
+			f.Plan.Elem.Kind == codec.Uint32 && f.Plan.Len <= len(to.Fields)
 		switch {
-		case f.Name == codec.PresenceField && f.Plan.Kind == codec.Array && f.Plan.Elem.Kind == codec.Uint32 && f.Plan.Len <= len(to.Fields):
+		case isPresence:
 			for word := range f.Plan.Len {
-				c.uint(bits[word])
+				c.putUint(presenceWords[word])
 			}
 		case f.Name == codec.UnknownField && len(unknown) > 0:
-			c.newBytes(unknown, f.Plan)
+			c.writeNewBytes(unknown, f.Plan)
 		default:
-			c.fieldStep(pathStep{name: f.Name}, kept[i], f.Plan, isPrivateField(f.Name, f.Embedded))
+			c.writeField(pathStep{name: f.Name}, kept[i], f.Plan, isPrivateField(f.Name, f.Embedded))
 		}
 	}
 }
 
 // staysField reports whether the rules for Go values convert a field of a message.
-func (c *converter) staysField(v messageValue, to *codec.Plan) bool {
-	if v.target == nil || v.undecoded != nil {
+func (c *converter) staysField(field messageValue, to *codec.Plan) bool {
+	if field.target == nil || field.undecoded != nil {
 		return false
 	}
-	sameShape := haveSameShape(v.Field.Plan, v.target.Field.Plan)
-	wasInOneof, isInOneof := v.container.kind() == codec.Interface, v.target.Wrapper != nil
+	sameShape := haveSameShape(field.Field.Plan, field.target.Field.Plan)
+	wasInOneof, isInOneof := field.container.kind() == codec.Interface, field.target.Wrapper != nil
 	switch {
 	case wasInOneof && isInOneof && c.evolution != nil: // an interface finds its type by name
-		sameWrapper := c.evolution.types.planOf(v.target.Wrapper).ID == v.container.resolved().plan().ID
-		return sameWrapper && sameShape && v.Field.Name == v.target.Field.Name
+		sameWrapper := c.evolution.types.planOf(field.target.Wrapper).ID == field.container.resolved().plan().ID
+		return sameWrapper && sameShape && field.Field.Name == field.target.Field.Name
 	case wasInOneof, isInOneof:
 		return false
-	case sameShape, to.IsMessage:
-		return sameShape
+	case sameShape:
+		return true
+	case to.IsMessage: // the field can travel among the unknown fields
+		return false
 	}
-	// The type in a namespace need not change for a field that has gained or lost "optional",
-	// unless it would lose a zero.
-	x := v.value.resolved()
-	return !x.isZero() && haveSameShape(x.plan(), behindPointer(v.target.Field.Plan))
+	// The new type is a plain struct of a namespace, which takes no unknown fields. A field that
+	// has only gained or lost "optional" still fits, unless that would lose a zero.
+	value := field.value.resolved()
+	return !value.isZero() && haveSameShape(value.plan(), behindPointer(field.target.Field.Plan))
 }
 
 func behindPointer(pl *codec.Plan) *codec.Plan {
@@ -250,17 +266,17 @@ func behindPointer(pl *codec.Plan) *codec.Plan {
 	return pl
 }
 
-// newBytes writes a slice that is no part of the converted unit.
-func (c *converter) newBytes(b []byte, to *codec.Plan) {
+// writeNewBytes writes a slice that is no part of the converted unit.
+func (c *converter) writeNewBytes(b []byte, to *codec.Plan) {
 	unit, err := FromGo(b)
 	if err != nil || to.ID != bytesPlan.ID {
 		c.fail("%d bytes do not fit %s", len(b), valuejson.DescribeType(to))
 	}
-	first, n := openRoot(unit, 0, valuejson.MarshalOptions{}).span()
+	first, n := openFirstRoot(unit).span()
 	c.out = append(c.out, codec.TagWhole)
-	c.uint(n)
-	c.uint(n)
-	c.uint(len(c.objects)) // after the length and the capacity: the number of the new array
+	c.putUint(n)              // the length
+	c.putUint(n)              // the capacity
+	c.putUint(len(c.objects)) // the number of the new array
 	c.objects = append(codec.Grow(c.objects, 1), convertedObject{from: first, to: to.Elem, form: codec.FormArray, count: n, parent: c.current})
 }
 
@@ -270,7 +286,7 @@ type messageValue struct {
 	target    *codec.MessageField // nil if the other version lacks the field
 	container part                // the field of the struct
 	value     part                // differs from container in a oneof
-	marked    bool                // it gets a presence bit, with which protobuf's Opaque API marks a field as set
+	marked    bool                // the field gets a presence bit
 	undecoded []byte              // instead of value: the wire format of a lazy field
 }
 
@@ -278,38 +294,39 @@ type messageValue struct {
 // another type.
 func (c *converter) readMessage(p part, to *codec.Plan) (values []messageValue, unknown []byte) {
 	if p.kind() == codec.String {
-		wire, err := protobufFormat.bytesOf(p.read().Text())
+		wire, err := protobufFormat.bytesOf(p.reader().Text())
 		if err != nil {
 			c.fail("a %s is not a message: %v", codec.ShortID(p.plan()), err)
 		}
 		return nil, wire
 	}
 	var containers []part
-	for _, x := range p.structFields() {
-		containers = append(containers, x)
+	for _, container := range p.structFields() {
+		containers = append(containers, container)
 	}
-	bits, filled := p.fieldNamed(codec.PresenceField), map[int]string{}
-	for _, f := range c.fieldsOfMessage(p.plan()) {
-		v, isSet := p.messageValue(f, containers[f.Index], bits)
+	bits := p.fieldNamed(codec.PresenceField)
+	sourceNames := map[int]string{} // of the stored fields, by the indexes of the new fields that they fill
+	for _, declared := range c.fieldsOfMessage(p.plan()) {
+		field, isSet := p.readMessageField(declared, containers[declared.Index], bits)
 		if !isSet {
 			continue
 		}
-		v.target = c.targetOf(v.MessageField, to)
-		if v.target != nil {
-			c.checkTarget(v, p.plan(), to)
-			if other := filled[v.target.Index]; other != "" {
-				c.fail("the fields %s and %s are both set, but belong to one oneof now", other, v.Name)
+		field.target = c.targetOf(field.MessageField, to)
+		if field.target != nil {
+			c.checkTarget(field, p.plan(), to)
+			if other := sourceNames[field.target.Index]; other != "" {
+				c.fail("the fields %s and %s are both set, but belong to one oneof now", other, field.Name)
 			}
-			filled[v.target.Index] = v.Name
+			sourceNames[field.target.Index] = field.Name
 		}
-		values = append(values, v)
+		values = append(values, field)
 	}
 	return values, slices.Clone(p.fieldNamed(codec.UnknownField).byteContent())
 }
 
-// messageValue returns a field of a message, and reports whether it is set. The presence bits can
-// be absent.
-func (p part) messageValue(f codec.MessageField, container, bits part) (v messageValue, isSet bool) {
+// readMessageField returns a field of a message, and reports whether it is set. The presence bits
+// can be absent.
+func (p part) readMessageField(f codec.MessageField, container, bits part) (v messageValue, isSet bool) {
 	v = messageValue{MessageField: f, container: container, value: container, marked: !bits.exists() || bits.hasBit(f.Bit)}
 	switch {
 	case f.Number == 0: // a oneof, whose interface holds a struct with one field
@@ -317,7 +334,9 @@ func (p part) messageValue(f codec.MessageField, container, bits part) (v messag
 		if len(wrapper.desc().Fields) != 1 {
 			return v, false
 		}
-		v.MessageField, v.value, v.marked = oneofMember(f, wrapper.plan()), wrapper.member([]int{0}), false
+		v.MessageField = oneofMember(f, wrapper.plan())
+		v.value = wrapper.member([]int{0})
+		v.marked = false
 		return v, true
 	case !bits.exists(): // the message does not use the Opaque API
 		return v, !container.isZero()
@@ -350,7 +369,7 @@ func (p part) byteContent() []byte {
 		return nil
 	}
 	first, n := p.span()
-	return first.read().Bytes(n)
+	return first.reader().Bytes(n)
 }
 
 // hasBit reads a bit of codec.PresenceField.
@@ -359,6 +378,6 @@ func (p part) hasBit(bit int) bool {
 		return false
 	}
 	word, _ := p.span()
-	word.at = word.end(bit / codec.PresenceWord)
-	return word.read().Uint()>>(bit%codec.PresenceWord)&1 == 1
+	word.start = word.end(bit / codec.PresenceWord) // skips the earlier words
+	return word.reader().Uint()>>(bit%codec.PresenceWord)&1 == 1
 }

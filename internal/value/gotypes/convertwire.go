@@ -11,8 +11,9 @@ import (
 )
 
 // This file writes the fields of a stored protobuf message in the wire format. The code of that
-// message is gone, so the tags of the stored type decide. Unlike protobuf, it refuses a value that
-// the receiving field would cut or ignore.
+// message is gone, so the tags of the stored type decide. Unlike protobuf, the converter refuses a
+// value that the receiving field would cut or ignore. In the wire format, a message is a list of
+// records. Each record has a key, with the number of its field and a wire type, and then one value.
 
 // The wire types of protobuf, which are the lowest bits of a record's key.
 const (
@@ -53,27 +54,30 @@ func (c *converter) appendMessage(b []byte, p part, to *codec.Plan, depth int) [
 }
 
 // appendField appends a record for each element of a field.
-func (c *converter) appendField(b []byte, v messageValue, depth int) []byte {
-	if v.undecoded != nil {
-		return append(b, v.undecoded...)
+func (c *converter) appendField(b []byte, field messageValue, depth int) []byte {
+	if field.undecoded != nil {
+		return append(b, field.undecoded...)
 	}
 	// If the new version lacks the field, the record keeps its stored number and type.
-	target, x := cmp.Or(v.target, &v.MessageField), v.value.resolved()
-	to, count := elementOfField(*target), 0
+	target := cmp.Or(field.target, &field.MessageField)
+	stored := field.value.resolved()
+	to := elementOfField(*target)
+	count := 0 // of the elements of a list or map
 	switch {
-	case !v.Repeated:
-		c.recordRewritten(v)
-		b = c.appendElement(b, x, target.ProtoTag, to, depth)
-	case x.isNil(): // a nil list or map has no records
-	case x.kind() == codec.Map:
-		from := elementOfField(v.MessageField)
-		for key, value := range x.entries() {
-			b = appendRecord(b, target.ProtoTag, c.mapEntry([]part{key, value}, from, to, depth))
+	case !field.Repeated:
+		c.recordRewritten(field)
+		b = c.appendElement(b, stored, target.ProtoTag, to, depth)
+	case stored.isNil():
+		return b // a nil list or map has no records
+	case stored.kind() == codec.Map:
+		from := elementOfField(field.MessageField)
+		for key, value := range stored.entries() {
+			b = appendRecord(b, target.ProtoTag, c.encodeMapEntry([]part{key, value}, from, to, depth))
 			count++
 		}
-	case x.isList():
-		first, n := x.span()
-		for _, element := range first.run(n) {
+	case stored.isList():
+		first, n := stored.span()
+		for _, element := range first.consecutive(n) {
 			b = c.appendElement(b, element.resolved(), target.ProtoTag, to, depth)
 		}
 		count = n
@@ -90,18 +94,20 @@ func elementOfField(f codec.MessageField) *codec.Plan {
 	pl := behindPointer(f.Field.Plan)
 	switch {
 	case pl.Kind == codec.Map:
+		// The generated code has the tags of the key and of the value in the tag of the map.
 		entryField := func(key string, pl *codec.Plan) codec.Field {
 			return codec.Field{Name: key, Tag: `protobuf:"` + reflect.StructTag(f.Field.Tag).Get(key) + `"`, Plan: pl}
 		}
-		return &codec.Plan{Kind: codec.Struct, ID: pl.ID, Fields: []codec.Field{entryField("protobuf_key", pl.Key), entryField("protobuf_val", pl.Elem)}}
+		fields := []codec.Field{entryField("protobuf_key", pl.Key), entryField("protobuf_val", pl.Elem)}
+		return &codec.Plan{Kind: codec.Struct, ID: pl.ID, Fields: fields}
 	case f.Repeated && pl.Kind == codec.Slice:
 		return behindPointer(pl.Elem)
 	}
 	return pl
 }
 
-// mapEntry returns the content of a map's record. The plans come from elementOfField.
-func (c *converter) mapEntry(keyAndValue []part, from, to *codec.Plan, depth int) (b []byte) {
+// encodeMapEntry returns the content of a map's record. The plans come from elementOfField.
+func (c *converter) encodeMapEntry(keyAndValue []part, from, to *codec.Plan, depth int) (b []byte) {
 	if isWireNumber(to.Kind) {
 		c.fail("a map does not fit %s", valuejson.DescribeType(to))
 	}
@@ -111,49 +117,51 @@ func (c *converter) mapEntry(keyAndValue []part, from, to *codec.Plan, depth int
 	return b
 }
 
-func isWireNumber(k codec.Kind) bool { return k == codec.Bool || isReal(k) }
+func isWireNumber(k codec.Kind) bool { return k == codec.Bool || isRealKind(k) }
 
 // appendElement appends one record.
-func (c *converter) appendElement(b []byte, x part, tag codec.ProtoTag, to *codec.Plan, depth int) []byte {
+func (c *converter) appendElement(b []byte, value part, tag codec.ProtoTag, to *codec.Plan, depth int) []byte {
 	var content []byte
 	switch {
 	case len(b) > maxSentBytes:
 		panic(&codec.LimitError{What: "MaxBytes", Limit: maxSentBytes, Got: len(b)})
-	case isWireNumber(x.kind()) != isWireNumber(to.Kind):
-		c.fail("a %s does not fit the field %s, which has the type %s", codec.ShortID(x.plan()), tag.Name, valuejson.DescribeType(to))
+	case isWireNumber(value.kind()) != isWireNumber(to.Kind):
+		c.fail("a %s does not fit the field %s, which has the type %s", codec.ShortID(value.plan()), tag.Name, valuejson.DescribeType(to))
 	case isWireNumber(to.Kind):
-		return appendWireNumber(b, tag, c.wireNumber(x, tag, to))
-	case x.kind() == codec.Struct, isNamedString(x.plan()):
-		content = c.appendMessage(nil, x, to, depth+1)
-	case x.kind() == codec.String:
-		content = []byte(x.read().Text())
+		return appendWireNumber(b, tag, c.wireNumber(value, tag, to))
+	case value.kind() == codec.Struct, isNamedString(value.plan()):
+		content = c.appendMessage(nil, value, to, depth+1)
+	case value.kind() == codec.String:
+		content = []byte(value.reader().Text())
 	default:
-		content = x.byteContent() // a nil message is empty
+		content = value.byteContent() // a nil message is empty
 	}
 	return appendRecord(b, tag, content)
 }
 
 // wireNumber returns the bits of a number or bool in a field of the given type.
-func (c *converter) wireNumber(x part, tag codec.ProtoTag, to *codec.Plan) (bits uint64) {
+func (c *converter) wireNumber(value part, tag codec.ProtoTag, to *codec.Plan) (bits uint64) {
 	var fits bool
 	switch {
-	case x.kind() == codec.Bool:
-		bits, fits = uint64(x.read().Byte()), !isFloatKind(to.Kind)
+	case value.kind() == codec.Bool:
+		bits = uint64(value.reader().Byte())
+		fits = !isFloatKind(to.Kind)
 	case to.Kind == codec.Bool:
-		bits, fits = x.asInteger(codec.Uint8)
+		bits, fits = value.asInteger(codec.Uint8)
 		fits = fits && bits <= 1
 	case to.Kind == codec.Float64:
-		f, exact := x.asFloat()
+		f, exact := value.asFloat()
 		bits, fits = math.Float64bits(f), exact
 	case to.Kind == codec.Float32:
-		f, exact := x.asFloat()
-		isKept := x.kind() == codec.Float32 || float64(float32(f)) == f
-		bits, fits = uint64(math.Float32bits(float32(f))), exact && isKept
+		f, exact := value.asFloat()
+		isKept := value.kind() == codec.Float32 || float64(float32(f)) == f
+		bits = uint64(math.Float32bits(float32(f)))
+		fits = exact && isKept
 	default:
-		bits, fits = x.asInteger(to.Kind)
+		bits, fits = value.asInteger(to.Kind)
 	}
 	if !fits {
-		c.fail("the value %s does not fit the field %s, which has the type %s", x.json(), tag.Name, valuejson.DescribeType(to))
+		c.fail("the value %s does not fit the field %s, which has the type %s", value.json(), tag.Name, valuejson.DescribeType(to))
 	}
 	return bits
 }
@@ -173,10 +181,12 @@ func appendWireNumber(b []byte, tag codec.ProtoTag, bits uint64) []byte {
 // wireRecords returns the records of one field in the wire format of a message.
 func wireRecords(wire []byte, number int) (records []byte) {
 	r := codec.Reader{Data: wire}
-	start, groups := 0, 0
+	start := 0  // offset of the current record
+	groups := 0 // number of the open groups
 	for r.Remaining() > 0 {
 		key := r.Uint()
-		switch key % (1 << wireTypeBits) {
+		// Skip the value of the record.
+		switch wireType := key % (1 << wireTypeBits); wireType {
 		case wireVarint:
 			r.Uint()
 		case wireFixed64:

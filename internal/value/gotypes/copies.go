@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"farm/internal/value/codec"
-	"farm/internal/value/valuejson"
 )
 
 // If a client has not declared a variable, the exported data of its value travels as a tree, as it
@@ -15,6 +14,8 @@ import (
 // same slice can change independently. The mode Loose copies slices, and the mode Plain also copies
 // pointers and maps. A value with a cycle has no tree, and unexported fields have no JSON, so both
 // keep their references. So does a value whose tree is too large.
+//
+// The converter makes the copies. This file decides whether a value gets any, and warns of them.
 
 // maxCopiedBytes limits the size that copies add to a value. No release has stored a larger tree.
 const maxCopiedBytes = 128 << 20
@@ -28,25 +29,26 @@ func (m Mode) copiesForm(f codec.Form) bool {
 // expanded to a tree.
 func (m Mode) needsCopies(p part) bool {
 	w := m.walkSharing(p, nil)
-	return w.hasTree && w.shares
+	return w.hasTree && w.needsCopy
 }
 
-// sharingWarning returns the warning about a sent unit of a type if cells may expect other sharing
-// than they get, or "".
+// sharingWarning returns a warning if the stored value will share memory in another way than its
+// sender may expect, and otherwise "". rt is the Go type that the unit encodes.
 func (m Mode) sharingWarning(unit []byte, rt reflect.Type) string {
-	var w sharingWalk
-	var used arrayRanges
-	_ = codec.Caught(func() { w = m.walkSharing(openRoot(unit, 0, valuejson.MarshalOptions{}), &used) }) // the node reports a unit that it cannot read
+	var walk sharingWalk
+	var ranges arrayRanges
+	// The node reports a unit that it cannot read.
+	_ = codec.Caught(func() { walk = m.walkSharing(openFirstRoot(unit), &ranges) })
 	switch {
-	case w.remaining < 0: // the copies would exceed maxCopiedBytes
+	case walk.remaining < 0: // the copies would exceed maxCopiedBytes
 		const text = "the parts of a %v share too much memory for copies, so a change of one part also changes the others: " +
 			"copy the parts that cells change, and declare the variable with tasks.DeclareVar"
 		return fmt.Sprintf(text, rt)
-	case w.hasTree && w.sharesTargets:
+	case walk.hasTree && walk.copiesPointerOrMap:
 		const text = "a %v has the same pointer or map in several places, and each place gets its own copy: " +
 			"to keep them shared, declare the variable with tasks.DeclareVar"
 		return fmt.Sprintf(text, rt)
-	case w.hasTree && w.shares && used.overlap():
+	case walk.hasTree && walk.needsCopy && ranges.overlap():
 		const text = "a %v has slices that overlap, or a pointer into a slice, and each of them gets its own copy: " +
 			"to keep them shared, declare the variable with tasks.DeclareVar"
 		return fmt.Sprintf(text, rt)
@@ -62,7 +64,7 @@ type arrayRange struct{ object, first, end int }
 
 // add adds a reference into an array.
 func (a *arrayRanges) add(r codec.Reference, isSlice bool) {
-	first, n := 0, 1
+	first, n := 0, 1 // a pointer covers one element, and so does a slice of an array inside an element
 	if len(r.Steps) > 0 {
 		first = r.Steps[0]
 	}
@@ -70,7 +72,7 @@ func (a *arrayRanges) add(r codec.Reference, isSlice bool) {
 		n = r.Len
 	}
 	if n > 0 {
-		*a = append(*a, arrayRange{r.Object, first, first + n})
+		*a = append(*a, arrayRange{object: r.Object, first: first, end: first + n})
 	}
 }
 
@@ -92,8 +94,8 @@ func (m Mode) walkSharing(p part, ranges *arrayRanges) (w sharingWalk) {
 	if !m.copiesForm(codec.FormArray) || len(p.Objects) == 1 {
 		return w
 	}
-	w = sharingWalk{mode: m, ranges: ranges, sizes: map[identity]int{}, used: make([]bool, len(p.Objects)), remaining: len(p.Data) + maxCopiedBytes}
-	w.hasTree = w.isAcyclic(p, 0)
+	w = sharingWalk{mode: m, ranges: ranges, sizes: map[identity]int{}, reached: make([]bool, len(p.Objects)), remaining: len(p.Data) + maxCopiedBytes}
+	w.hasTree = w.visitPart(p, 0)
 	return w
 }
 
@@ -103,55 +105,55 @@ type sharingWalk struct {
 	mode      Mode
 	ranges    *arrayRanges     // can be nil
 	sizes     map[identity]int // of the trees behind references, or openTarget
-	used      []bool           // by the numbers of the objects
+	reached   []bool           // by the numbers of the objects
 	remaining int              // bytes that are left for the tree; the walk ends if it is negative
 
-	hasTree       bool
-	shares        bool // some reference needs a copy
-	sharesTargets bool // some pointer or map needs a copy
+	hasTree            bool // the data has no cycle, and its copies are within the limit
+	needsCopy          bool // some reference needs a copy
+	copiesPointerOrMap bool // some pointer or map needs a copy
 }
 
 // openTarget is the size of a target that the walk has not left yet.
 const openTarget = -1
 
-// isAcyclic reports whether the exported data of a part has no cycle, and its tree fits the
-// remaining bytes.
-func (w *sharingWalk) isAcyclic(p part, depth int) bool {
+// visitPart walks the exported data of a part. It reports whether that data has no cycle, and its
+// tree fits the remaining bytes.
+func (w *sharingWalk) visitPart(p part, depth int) bool {
 	p = p.content()
 	switch {
 	case depth > codec.MaxJSONDepth:
 		return false
 	case p.kind() == codec.Struct:
-		for i, x := range p.structFields() {
-			if f := p.desc().Fields[i]; !isPrivateField(f.Name, f.Embedded) && !w.isAcyclic(x, depth+1) {
+		for i, field := range p.structFields() {
+			if f := p.desc().Fields[i]; !isPrivateField(f.Name, f.Embedded) && !w.visitPart(field, depth+1) {
 				return false
 			}
 		}
 	case p.kind() == codec.Array:
-		return w.areAcyclic(p, depth)
+		return w.visitContent(p, depth)
 	case p.kind() == codec.Pointer, p.kind() == codec.Slice, p.kind() == codec.Map:
-		return p.isNil() || w.follow(p, depth)
+		return p.isNil() || w.visitReference(p, depth)
 	}
 	return true
 }
 
-// areAcyclic is isAcyclic for the content of a list or map, or for the target of a pointer.
-// Elements without references need no visit.
-func (w *sharingWalk) areAcyclic(p part, depth int) bool {
+// visitContent is visitPart for the content of a list or map, or for the target of a pointer.
+func (w *sharingWalk) visitContent(p part, depth int) bool {
 	switch {
-	case !p.part(p.desc().Elem, 0).mayRefer():
+	case !p.typeOnly(p.desc().Elem).mayHaveReferences():
+		return true
 	case p.kind() == codec.Pointer:
-		return w.isAcyclic(p.pointee(), depth+1)
+		return w.visitPart(p.pointee(), depth+1)
 	case p.kind() == codec.Map:
-		for _, x := range p.entries() {
-			if !w.isAcyclic(x, depth+1) {
+		for _, elem := range p.entries() {
+			if !w.visitPart(elem, depth+1) {
 				return false
 			}
 		}
 	default:
 		first, n := p.span()
-		for _, x := range first.run(n) {
-			if !w.isAcyclic(x, depth+1) {
+		for _, elem := range first.consecutive(n) {
+			if !w.visitPart(elem, depth+1) {
 				return false
 			}
 		}
@@ -159,44 +161,51 @@ func (w *sharingWalk) areAcyclic(p part, depth int) bool {
 	return true
 }
 
-// follow is isAcyclic for a reference that is not nil.
-func (w *sharingWalk) follow(p part, depth int) bool {
-	r := p.ref()
-	if r.Tag != codec.TagWhole && r.Tag != codec.TagInterior { // it leads to no object
+// visitReference is visitPart for a reference that is not nil.
+func (w *sharingWalk) visitReference(p part, depth int) bool {
+	ref := p.ref()
+	if ref.Tag != codec.TagWhole && ref.Tag != codec.TagInterior { // it leads to no object
 		return true
 	}
-	form, wasUsed := p.Objects[r.Object].Form, w.used[r.Object]
-	isCopy := wasUsed && w.mode.copiesForm(form)
-	w.used[r.Object] = true
+	form := p.Objects[ref.Object].Form
+	wasReached := w.reached[ref.Object]
+	isCopy := wasReached && w.mode.copiesForm(form)
+	w.reached[ref.Object] = true
 	if w.ranges != nil && form == codec.FormArray {
-		w.ranges.add(r, p.kind() == codec.Slice)
+		w.ranges.add(ref, p.kind() == codec.Slice)
 	}
-	w.shares = w.shares || isCopy
-	w.sharesTargets = w.sharesTargets || (isCopy && form != codec.FormArray)
-	if (isCopy || !wasUsed) && !w.spend(p.targetBytes(r)) {
+	w.needsCopy = w.needsCopy || isCopy
+	w.copiesPointerOrMap = w.copiesPointerOrMap || (isCopy && form != codec.FormArray)
+	takesSpace := isCopy || !wasReached
+	if takesSpace && !w.spend(p.targetBytes(ref)) {
 		return false
 	}
+	// Visit the references inside the target, once for each target.
 	id := p.identityAs(nil)
 	switch {
-	case !p.part(p.desc().Elem, 0).mayRefer():
+	case !p.typeOnly(p.desc().Elem).mayHaveReferences():
 		return true
 	case p.kind() == codec.Pointer:
 		id.part = p.pointee()
 	case p.kind() == codec.Slice:
 		id.part, id.len = p.span()
 	}
-	// A target that is still open closes a cycle. A further copy of a finished one costs its size.
+	// A target that is still open closes a cycle. A further copy of a finished target costs its
+	// size.
 	if size, known := w.sizes[id]; known {
-		return size != openTarget && (!isCopy || w.spend(size))
+		if size == openTarget {
+			return false
+		}
+		return !isCopy || w.spend(size)
 	}
 	before := w.remaining
 	w.sizes[id] = openTarget
-	isAcyclic := w.areAcyclic(p, depth)
+	hasTree := w.visitContent(p, depth)
 	w.sizes[id] = before - w.remaining
-	return isAcyclic
+	return hasTree
 }
 
-// spend reports whether the tree has space for further bytes.
+// spend subtracts from the remaining bytes, and reports whether they have sufficed.
 func (w *sharingWalk) spend(bytes int) bool {
 	w.remaining -= bytes
 	return w.remaining >= 0
@@ -220,6 +229,8 @@ func (p part) targetBytes(r codec.Reference) int {
 	}
 }
 
-// mayRefer reports whether the type of a part has references. Only a type without references can be
-// copied byte by byte, which copiesTo tests.
-func (p part) mayRefer() bool { return p.kind() != codec.Opaque && !p.copiesTo(p.plan()) }
+// mayHaveReferences reports whether the type of a part has references. Only a type without
+// references can be copied byte by byte, which copiesBytewiseTo tests.
+func (p part) mayHaveReferences() bool {
+	return p.kind() != codec.Opaque && !p.copiesBytewiseTo(p.plan())
+}

@@ -17,6 +17,9 @@ import (
 	"farm/internal/value/valuejson"
 )
 
+// This file declares the types of a client's value in a namespace. For each type, a declarer
+// derives the plan that the namespace uses, and the Go source that declares the type there.
+
 // TypeScope is a namespace that receives the types of another program.
 type TypeScope interface {
 	// Imported returns the source for a named type if cells can import it, and otherwise "".
@@ -35,7 +38,7 @@ type TypeScope interface {
 // types, and the source of its type. The error is one of Convert or of the scope.
 func (m Mode) Declare(unit []byte, scope TypeScope) (data []byte, typ string, err error) {
 	defer codec.RecoverError(&err)
-	p := openRoot(unit, 0, valuejson.MarshalOptions{})
+	p := openFirstRoot(unit)
 	root, err := declare(p.plan(), scope)
 	if err != nil {
 		return nil, "", err
@@ -47,11 +50,11 @@ func (m Mode) Declare(unit []byte, scope TypeScope) (data []byte, typ string, er
 // converted value.
 func DeclareTypes(unit []byte, scope TypeScope) (header []byte, typ string, err error) {
 	defer codec.RecoverError(&err)
-	own, err := valuejson.PlanOfSample(valuejson.ReadOptions{}, unit, 0)
+	sent, err := valuejson.PlanOfSample(valuejson.ReadOptions{}, unit, 0)
 	if err != nil {
 		return nil, "", err
 	}
-	root, err := declare(own, scope)
+	root, err := declare(sent, scope)
 	if err != nil {
 		return nil, "", err
 	}
@@ -59,9 +62,9 @@ func DeclareTypes(unit []byte, scope TypeScope) (header []byte, typ string, err 
 }
 
 // declare translates a type of another program, and declares each named type in it, with its marks.
-func declare(own *codec.Plan, scope TypeScope) (root declaredType, err error) {
+func declare(sent *codec.Plan, scope TypeScope) (root declaredType, err error) {
 	d := declarer{scope: scope, named: map[*codec.Plan]declaredType{}, owners: map[string]*codec.Plan{}}
-	root = d.translate(own, "")
+	root = d.translate(sent, "")
 	for _, t := range d.declared {
 		if err := scope.Declare(t.plan.Name, t.source); err != nil {
 			return root, err
@@ -78,9 +81,9 @@ func declare(own *codec.Plan, scope TypeScope) (root declaredType, err error) {
 // declarer translates the types of another program into types of a namespace.
 type declarer struct {
 	scope    TypeScope
-	named    map[*codec.Plan]declaredType
-	owners   map[string]*codec.Plan // the type that has got a name
-	declared []declaredType         // with the source of their underlying types
+	named    map[*codec.Plan]declaredType // the translations of the other program's named types
+	owners   map[string]*codec.Plan       // the other program's types, by their names in the namespace
+	declared []declaredType               // with the source of their underlying types
 }
 
 // declaredType is a type as the namespace has it, with its Go source.
@@ -95,29 +98,30 @@ func (d *declarer) translate(from *codec.Plan, path string) declaredType {
 	if t, known := d.named[from]; known {
 		return t
 	}
+	// A type that cells already know stays as it is: any, error, a time zone, or a type of a
+	// library.
 	if from.Kind == codec.Interface && (hasTypesOf(from, codec.AnyType) || hasTypesOf(from, codec.ErrorType)) {
-		return declaredType{from, from.ID}
+		return declaredType{plan: from, source: from.ID}
 	}
 	if codec.IsZone(from) && hasTypesOf(from, reflect.TypeFor[*time.Location]()) {
-		return declaredType{from, "*" + d.scope.Imported("time", "Location")}
+		return declaredType{plan: from, source: "*" + d.scope.Imported("time", "Location")}
 	}
 	if from.Kind != codec.Refused && codec.IsLibrary(from.Pkg) {
 		if source := d.scope.Imported(from.Pkg, from.Name); source != "" {
 			if !d.isLibraryType(from, map[*codec.Plan]bool{}) {
 				panic(&codec.MismatchError{Path: path, Reason: fmt.Sprintf("the farm's version of Go has no such type as the client's %s", codec.ShortID(from))})
 			}
-			return declaredType{from, source}
+			return declaredType{plan: from, source: source}
 		}
 	}
-	// The kinds after Interface are functions, channels, and opaque and refused types.
-	if from.Kind >= codec.Interface || from.Kind == codec.UnsafePointer {
+	if isUndeclarableKind(from.Kind) {
 		panic(&codec.MismatchError{Path: path, Reason: fmt.Sprintf("a namespace cannot declare the type %s: %s", codec.ShortID(from), remedyWrap)})
 	}
 	to := &codec.Plan{Kind: from.Kind, Len: from.Len, MinSize: from.MinSize}
 	if from.Name == "" {
-		source := d.underlying(from, to, path)
+		source := d.translateUnderlying(from, to, path)
 		to.ID = codec.UnnamedID(to)
-		return declaredType{to, source}
+		return declaredType{plan: to, source: source}
 	}
 	to.Pkg, to.Name = codec.DeclaredPath, d.freeName(from)
 	to.ID = codec.DeclaredPath + "." + to.Name
@@ -125,11 +129,16 @@ func (d *declarer) translate(from *codec.Plan, path string) declaredType {
 		const reason = "the types %s and %s would have the same name in the namespace: rename one of them"
 		panic(&codec.MismatchError{Path: path, Reason: fmt.Sprintf(reason, other.ID, from.ID)})
 	}
-	d.owners[to.Name], d.named[from] = from, declaredType{to, to.Name}
-	source := d.underlying(from, to, path)
-	d.declared = append(d.declared, declaredType{to, source})
+	d.owners[to.Name] = from
+	d.named[from] = declaredType{plan: to, source: to.Name} // before its components, which can mention it
+	source := d.translateUnderlying(from, to, path)
+	d.declared = append(d.declared, declaredType{plan: to, source: source})
 	return d.named[from]
 }
+
+// isUndeclarableKind reports whether a namespace cannot declare a new type of a kind: an interface,
+// a function, a channel, an unsafe.Pointer, or an opaque or refused type.
+func isUndeclarableKind(k codec.Kind) bool { return k >= codec.Interface || k == codec.UnsafePointer }
 
 // isLibraryType reports whether the description of a type agrees with the type of a library. A
 // variable that is declared with that type could not load otherwise. seen has the named types that
@@ -150,8 +159,11 @@ func hasTypesOf(pl *codec.Plan, rt reflect.Type) bool {
 // describes reports whether a plan from a unit describes the type t. A struct t can have fields
 // that the plan lacks.
 func (d *declarer) describes(pl *codec.Plan, t types.Type, seen map[*codec.Plan]bool) bool {
-	switch named, isNamed := types.Unalias(t).(*types.Named); {
-	case isNamed != (pl.Name != ""), isNamed && !strings.HasPrefix(pl.Name+"[", named.Obj().Name()+"["):
+	named, isNamed := types.Unalias(t).(*types.Named)
+	switch {
+	case isNamed != (pl.Name != ""):
+		return false
+	case isNamed && !strings.HasPrefix(pl.Name+"[", named.Obj().Name()+"["): // ignores type arguments
 		return false
 	case isNamed && named.Obj().Pkg() != nil && named.Obj().Pkg().Path() != pl.Pkg:
 		return false
@@ -160,7 +172,7 @@ func (d *declarer) describes(pl *codec.Plan, t types.Type, seen map[*codec.Plan]
 	case codec.CompiledStdType(pl.ID) != nil:
 		return d.isLibraryType(pl, seen)
 	}
-	seen[pl] = pl.Name != ""
+	seen[pl] = pl.Name != "" // only a named type can mention itself
 	switch u := t.Underlying().(type) {
 	case *types.Basic:
 		return pl.Kind <= codec.UnsafePointer && codec.KindNames[pl.Kind] == types.Typ[u.Kind()].String()
@@ -209,12 +221,13 @@ func withChecksum(name, id string) string {
 	return fmt.Sprintf("%s_%08x", name, crc32.ChecksumIEEE([]byte(id)))
 }
 
-// underlying translates the components of a type, and returns the source of its underlying type.
-func (d *declarer) underlying(from, to *codec.Plan, path string) string {
+// translateUnderlying translates the components of a type, and returns the source of its underlying
+// type.
+func (d *declarer) translateUnderlying(from, to *codec.Plan, path string) string {
 	var prefix string
 	switch from.Kind {
 	case codec.Struct:
-		return d.structType(from, to, path)
+		return d.translateStruct(from, to, path)
 	case codec.Pointer:
 		prefix = "*"
 	case codec.Slice:
@@ -223,7 +236,8 @@ func (d *declarer) underlying(from, to *codec.Plan, path string) string {
 		prefix = "[" + strconv.Itoa(from.Len) + "]"
 	case codec.Map:
 		key := d.translate(from.Key, path)
-		to.Key, prefix = key.plan, "map["+key.source+"]"
+		to.Key = key.plan
+		prefix = "map[" + key.source + "]"
 	case codec.Uint8:
 		return "byte"
 	default:
@@ -234,16 +248,19 @@ func (d *declarer) underlying(from, to *codec.Plan, path string) string {
 	return prefix + elem.source
 }
 
-func (d *declarer) structType(from, to *codec.Plan, path string) string {
+func (d *declarer) translateStruct(from, to *codec.Plan, path string) string {
 	var lines []string
 	for _, f := range from.Fields {
-		if !token.IsIdentifier(f.Name) || slices.ContainsFunc(to.Fields, func(g codec.Field) bool { return g.Name == f.Name }) {
+		isRepeated := slices.ContainsFunc(to.Fields, func(g codec.Field) bool { return g.Name == f.Name })
+		if !token.IsIdentifier(f.Name) || isRepeated {
 			panic(&codec.MismatchError{Path: path, Reason: fmt.Sprintf("invalid name of a field: %q", valuejson.Shorten(f.Name))})
 		}
 		t := d.translate(f.Plan, path+"."+f.Name)
 		line := t.source
 		f.Plan = t.plan
-		f.Embedded = f.Embedded && line[strings.LastIndexAny(line, "*.")+1:] == f.Name // unless its type has got another name
+		// A field stays embedded unless its type has got another name.
+		typeName := line[strings.LastIndexAny(line, "*.")+1:]
+		f.Embedded = f.Embedded && typeName == f.Name
 		if f.Embedded && !canEmbed(f.Plan) {
 			panic(&codec.MismatchError{Path: path, Reason: fmt.Sprintf("a struct cannot embed the type of the field %s", f.Name)})
 		}
@@ -253,7 +270,8 @@ func (d *declarer) structType(from, to *codec.Plan, path string) string {
 		if f.Tag != "" {
 			line += " " + strconv.Quote(f.Tag)
 		}
-		to.Fields, lines = append(to.Fields, f), append(lines, line)
+		to.Fields = append(to.Fields, f)
+		lines = append(lines, line)
 	}
 	return "struct{" + strings.Join(lines, "; ") + "}"
 }

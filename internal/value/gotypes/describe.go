@@ -16,7 +16,7 @@ import (
 // the old version has stored. This file describes the program's types for that check, which follows
 // the same rules as part.isVersionOf.
 
-// Describe adds the types of the fields to a description, and sets Fields and Declared of a struct.
+// Describe adds the types of the fields to a description, and sets s.Fields and s.Declared.
 // isOwn reports whether a package belongs to the program's module. Afterwards the receiver must not
 // be used for a namespace.
 func (r *Receiver) Describe(to *schema.Description, s *schema.Struct, isOwn func(pkg string) bool) {
@@ -48,6 +48,7 @@ func declaredNames(r schema.Receiver) []string {
 	names := map[string]bool{}
 	for _, t := range r.Types {
 		names[t.Name] = true
+		// Source calls the function for each imported type, and its result is not needed.
 		t.Source(func(pkg, _ string) string {
 			names[path.Base(strings.TrimSuffix(pkg, "/v2"))] = true
 			return ""
@@ -71,7 +72,8 @@ type describedKey struct {
 	id string
 }
 
-// add describes a plan, which can be nil, unless the description has it.
+// add returns the index of a type in the description, and describes the type if it is new. For a
+// nil plan it returns 0, which stands for no type.
 func (d *describer) add(p *codec.Plan) schema.Ref {
 	if p == nil {
 		return 0
@@ -86,43 +88,43 @@ func (d *describer) add(p *codec.Plan) schema.Ref {
 	return d.refs[key]
 }
 
+// describe returns the description of a type, and adds the types that it mentions.
 func (d *describer) describe(p *codec.Plan) schema.Type {
-	// The plan of a sent type with JSON methods has a package path for which isBypassed is true.
-	t := schema.Type{Kind: describedKind(p), Text: valuejson.Shorten(p.ID), Len: p.Len, OwnJSON: isBypassed(p.Pkg)}
+	described := schema.Type{Kind: describedKind(p), Text: valuejson.Shorten(p.ID), Len: p.Len, OwnJSON: isBypassed(p.Pkg)}
 	if p.Type != nil {
-		t.Text = p.Type.String()
+		described.Text = p.Type.String()
 	}
 	if p.Type != nil && d.receiver != nil {
-		t.Message = codec.HasMessageCode(p.Type)
+		described.Message = codec.HasMessageCode(p.Type)
 		if library := libraryOf(definingPackage(p.Type)); library != nil {
-			t.Module, t.Version = library.Path, library.Version
+			described.Module, described.Version = library.Path, library.Version
 		}
 	}
-	if p.Name != "" || t.Kind == schema.KindOpaque || t.Kind == schema.KindInterface {
-		t.ID = p.ID
+	if p.Name != "" || described.Kind == schema.KindOpaque || described.Kind == schema.KindInterface {
+		described.ID = p.ID
 	}
 	if canHaveConstants(p) {
-		t.Package = p.Type.PkgPath()
+		described.Package = p.Type.PkgPath()
 	}
-	switch t.Kind {
+	switch described.Kind {
 	case schema.KindArray, schema.KindSlice, schema.KindPointer, schema.KindMap:
-		t.Key, t.Elem = d.add(p.Key), d.add(p.Elem)
+		described.Key, described.Elem = d.add(p.Key), d.add(p.Elem)
 	case schema.KindStruct:
-		t.Std = codec.IsStdPackage(p.Pkg)
-		d.addFields(&t, p)
+		described.Std = codec.IsStdPackage(p.Pkg)
+		d.addFields(&described, p)
 	case schema.KindInterface:
-		t.Std = p.Type.PkgPath() == "" || p.Type.NumMethod() == 0 || codec.IsStdPackage(p.Type.PkgPath())
+		described.Std = p.Type.PkgPath() == "" || p.Type.NumMethod() == 0 || codec.IsStdPackage(p.Type.PkgPath())
 		if d.receiver != nil {
-			t.Holds = d.held(p.Type, t.Std)
+			described.Holds = d.describeImplementations(p.Type, described.Std)
 		}
 	default:
 	}
-	return t
+	return described
 }
 
 // canHaveConstants reports whether stored values can stand for constants that an edit may change.
 func canHaveConstants(p *codec.Plan) bool {
-	isBasic := p.Kind <= codec.String && p.Encoding == nil
+	isBasic := isBasicKind(p.Kind) && p.Encoding == nil
 	return isBasic && p.Type != nil && !codec.IsStdPackage(p.Type.PkgPath())
 }
 
@@ -136,7 +138,7 @@ func describedKind(p *codec.Plan) schema.Kind {
 		return schema.KindLock
 	case p.Pkg == valuejson.StdPath, codec.IsZone(p):
 		return schema.KindOpaque
-	case p.Kind <= codec.String:
+	case isBasicKind(p.Kind):
 		return schema.Kind(codec.KindNames[p.Kind])
 	}
 	switch p.Kind {
@@ -164,7 +166,7 @@ func (d *describer) addFields(t *schema.Type, p *codec.Plan) {
 		}
 		tag := reflect.StructTag(f.Tag)
 		described := schema.Field{Name: f.Name, Type: d.add(f.Plan), Removed: isNeverStored(tag), Embedded: promotesField(p, f)}
-		// A stored value shows an embedding only by f.Embedded.
+		// Fields can move out of the struct only if the stored value shows that it is embedded.
 		described.Open = described.Embedded && f.Embedded
 		described.EmbedsPointer = embedsPointer(p, f)
 		if d.receiver == nil {
@@ -184,28 +186,28 @@ func (d *describer) addFields(t *schema.Type, p *codec.Plan) {
 	}
 }
 
-// held describes the storable types that implement an interface. With onlyOwn it leaves out the
-// types of other modules, because thousands of them implement any, and each upgrade of a library
-// changes some.
-func (d *describer) held(rt reflect.Type, onlyOwn bool) (refs []schema.Ref) {
-	types := d.receiver.types
+// describeImplementations describes the storable types that implement an interface. With onlyOwn it
+// leaves out the types of other modules, because thousands of them implement any, and each upgrade
+// of a library changes some.
+func (d *describer) describeImplementations(iface reflect.Type, onlyOwn bool) (refs []schema.Ref) {
+	program := d.receiver.types
 	candidates := linkedTypes()
-	for _, p := range types.atStart.declared {
+	for _, p := range program.atStart.declared {
 		candidates = append(candidates, p.Type)
 	}
 	plans := map[string]*codec.Plan{}
-	for _, c := range candidates {
-		// A name with "go.shape." is the compiler's stand-in for the instances of a generic type.
-		isValue := c.Kind() != reflect.Interface && c != d.receiver.plan.Type && !strings.Contains(c.Name(), "go.shape.")
-		isWanted := d.isOwn(c.PkgPath()) || (!onlyOwn && !codec.IsStdPackage(c.PkgPath()))
-		if !isValue || !isWanted || !reflect.PointerTo(c).Implements(rt) {
+	for _, candidate := range candidates {
+		isValue := candidate.Kind() != reflect.Interface && candidate != d.receiver.plan.Type && !isGenericShape(candidate.Name())
+		isWanted := d.isOwn(candidate.PkgPath()) || (!onlyOwn && !codec.IsStdPackage(candidate.PkgPath()))
+		if !isValue || !isWanted || !reflect.PointerTo(candidate).Implements(iface) {
 			continue
 		}
-		if !c.Implements(rt) {
-			c = reflect.PointerTo(c)
+		if !candidate.Implements(iface) {
+			candidate = reflect.PointerTo(candidate)
 		}
-		// An interface cannot be stored with a type that has an error here.
-		if p, err := types.planOfHeld(c); err == nil && p != nil {
+		// An error means that the type cannot be stored, and a nil plan that the codec knows the
+		// type.
+		if p, err := program.planOfHeld(candidate); err == nil && p != nil {
 			plans[p.ID] = p
 		}
 	}

@@ -1,11 +1,17 @@
 // Package gotypes carries values between the types of different Go programs: from a client to a
 // namespace, from a sender to a method, and from one version of a program to the next.
+//
 // # Terms
 //
 // A unit is a value in the encoding of package codec, with the descriptions of its types. A root is
 // a variable in a unit, and a part is any value inside it. A plan describes a type to the codec. A
 // sample is a unit of which only the types matter. A variable is declared if its client has used
 // tasks.DeclareVar: it then has the client's Go types and travels in the mode Exact.
+//
+// A unit keeps its values in numbered objects: the roots, the targets of pointers, the arrays
+// behind slices, and the maps. A reference is a pointer, slice or map. It has the number of an
+// object, and can have steps, which are the indexes of the fields and elements that lead into that
+// object.
 //
 // A type stores itself if farm keeps the result of its MarshalBinary, or a protobuf message in the
 // wire format, instead of its fields. A mark is a constant in a namespace that records a fact about

@@ -10,9 +10,9 @@ import (
 	"farm/internal/value/valuejson"
 )
 
-// A program also links the types of farm's runtime, and a namespace names a type only by the last
-// part of its package's path. This file keeps the names in a namespace independent of the way in
-// which the packages below internal/value are divided.
+// A user's program also links the types of farm's runtime. A namespace names a type by the last
+// element of its package's path, as in geo_Point, so farm's own packages could affect stored names.
+// This file keeps these names independent of how the packages below internal/value are divided.
 
 var codecPath = reflect.TypeFor[codec.Codec]().PkgPath()
 

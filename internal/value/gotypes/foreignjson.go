@@ -21,7 +21,8 @@ import (
 // methods with InGoForm. Such a type is called foreign here, because farm's JSON for it differs
 // from the program's. For "type Cents int64", whose MarshalJSON writes dollars, farm writes 1200
 // where the program writes 12. For a decimal type with only unexported fields, farm writes {}. This
-// file has the warning for readers of that JSON, and the check for writers.
+// file has ForeignJSON, which warns the readers of that JSON, and Replacement.Check, which refuses
+// JSON that would damage a stored value. Both use partSearch.
 
 // hasOwnJSON reports whether a declared type needs the mark InGoForm: it has JSON methods, or
 // stores itself.
@@ -40,27 +41,29 @@ func ForeignJSON(unit []byte, index int, methods func(name, method string) bool)
 	if !slices.ContainsFunc(descs, isForeign) {
 		return ""
 	}
-	found := new(search).findIn(unit, index, func(p part) *codec.MismatchError {
+	mismatch := new(partSearch).findIn(unit, index, func(p part) *codec.MismatchError {
 		if !isForeign(*p.desc()) {
 			return nil
 		}
-		return &codec.MismatchError{Reason: p.desc().Name}
+		return &codec.MismatchError{Reason: p.desc().Name} // only carries the name and the path
 	})
-	if found == nil {
+	if mismatch == nil {
 		return ""
 	}
-	return fmt.Sprintf("value%s has the type %s, whose own methods farm cannot run here, so this JSON shows its stored form", found.Path, found.Reason)
+	return fmt.Sprintf("value%s has the type %s, whose own methods farm cannot run here, so this JSON shows its stored form", mismatch.Path, mismatch.Reason)
 }
 
+// writesOwnJSON reports whether a type of the namespace is foreign, or has a method that writes its
+// JSON.
 func writesOwnJSON(d codec.TypeDesc, methods func(name, method string) bool) bool {
 	name, _, _ := strings.Cut(d.Name, "[")
 	hasMethod := func(method string) bool { return methods(name, method) }
 	return d.Pkg == codec.DeclaredPath && slices.ContainsFunc([]string{InGoForm, "MarshalJSON", "MarshalText"}, hasMethod)
 }
 
-// search visits the parts of one unit, except for the fields with the tag `json:"-"`. It visits
+// partSearch visits the parts of one unit, except for the fields with the tag `json:"-"`. It visits
 // each part once.
-type search struct {
+type partSearch struct {
 	skips  func(part) bool // excludes a part with its content; can be nil
 	seen   map[identity]bool
 	fields map[int][]jsonfields.Field[int] // by type number
@@ -68,18 +71,18 @@ type search struct {
 
 // findIn is find for a root. It finds nothing in a damaged unit; the code that writes the JSON
 // reports the damage.
-func (s *search) findIn(unit []byte, index int, test func(part) *codec.MismatchError) (found *codec.MismatchError) {
-	_ = codec.Caught(func() { found = s.find(openRoot(unit, index, valuejson.MarshalOptions{}), test, 0) })
-	return found
+func (s *partSearch) findIn(unit []byte, index int, test func(part) *codec.MismatchError) (mismatch *codec.MismatchError) {
+	_ = codec.Caught(func() { mismatch = s.find(openRoot(unit, index, valuejson.MarshalOptions{}), test, 0) })
+	return mismatch
 }
 
-func (s *search) fieldsOf(p part) []jsonfields.Field[int] {
+func (s *partSearch) fieldsOf(p part) []jsonfields.Field[int] {
 	return cached(&s.fields, p.typ, func() []jsonfields.Field[int] { return valuejson.AllFields(p.typ, p.Shape) })
 }
 
 // find calls test for a part and for all parts inside it. It returns the first result that is not
 // nil, with the path to that part.
-func (s *search) find(p part, test func(part) *codec.MismatchError, depth int) *codec.MismatchError {
+func (s *partSearch) find(p part, test func(part) *codec.MismatchError, depth int) *codec.MismatchError {
 	p = p.content()
 	if depth > codec.MaxJSONDepth {
 		panic(&codec.CycleError{})
@@ -87,37 +90,39 @@ func (s *search) find(p part, test func(part) *codec.MismatchError, depth int) *
 	if p.isNil() || (s.skips != nil && s.skips(p)) {
 		return nil
 	}
-	if found := test(p); found != nil {
-		return found
+	if mismatch := test(p); mismatch != nil {
+		return mismatch
 	}
 	// The kinds that can be nil are the references, and only these can lead to a part twice.
-	if valuejson.AcceptsNull(p.kind()) && !s.isNew(p) {
+	if valuejson.AcceptsNull(p.kind()) && !s.markVisited(p) {
 		return nil
 	}
-	inside := func(step pathStep, x part) *codec.MismatchError { return within(step, s.find(x, test, depth+1)) }
+	inside := func(step pathStep, child part) *codec.MismatchError {
+		return prependStep(step, s.find(child, test, depth+1))
+	}
 	switch {
 	case p.hasPointee():
 		return s.find(p.pointee(), test, depth+1)
 	case p.isSearchableList():
 		first, n := p.span()
-		for i, x := range first.run(n) {
-			if found := inside(pathStep{index: i}, x); found != nil {
-				return found
+		for i, child := range first.consecutive(n) {
+			if mismatch := inside(pathStep{index: i}, child); mismatch != nil {
+				return mismatch
 			}
 		}
 	case p.kind() == codec.Map:
-		for key, x := range p.entries() {
-			for _, half := range []part{key, x} {
-				if found := inside(pathStep{key: key}, half); found != nil {
-					return found
+		for key, child := range p.entries() {
+			for _, keyOrValue := range []part{key, child} {
+				if mismatch := inside(pathStep{key: key}, keyOrValue); mismatch != nil {
+					return mismatch
 				}
 			}
 		}
 	case p.kind() == codec.Struct:
 		for _, f := range s.fieldsOf(p) {
-			if x := p.member(f.Path); f.Fate != jsonfields.Skipped && x.exists() {
-				if found := inside(pathStep{name: f.Name}, x); found != nil {
-					return found
+			if child := p.member(f.Path); f.Fate != jsonfields.Skipped && child.exists() {
+				if mismatch := inside(pathStep{name: f.Name}, child); mismatch != nil {
+					return mismatch
 				}
 			}
 		}
@@ -136,8 +141,8 @@ func (p part) isSearchableList() bool {
 	return !isNumberOrBool || element.Pkg == codec.DeclaredPath
 }
 
-// isNew reports whether the search meets a reference for the first time.
-func (s *search) isNew(p part) bool {
+// markVisited records a reference, and reports whether the search meets it for the first time.
+func (s *partSearch) markVisited(p part) bool {
 	id := p.identityAs(nil)
 	if s.seen[id] {
 		return false
@@ -149,12 +154,12 @@ func (s *search) isNew(p part) bool {
 	return true
 }
 
-// within adds a step to the path of a finding, which can be nil.
-func within(step pathStep, found *codec.MismatchError) *codec.MismatchError {
-	if found != nil {
-		found.Path = step.String() + found.Path
+// prependStep adds a step to the path of a mismatch, which can be nil.
+func prependStep(step pathStep, mismatch *codec.MismatchError) *codec.MismatchError {
+	if mismatch != nil {
+		mismatch.Path = step.String() + mismatch.Path
 	}
-	return found
+	return mismatch
 }
 
 // Replacement is a value from JSON that is about to replace a stored value of the same type. Both
@@ -190,24 +195,24 @@ func (r Replacement) Check(hasMarks bool) (err error) {
 	if !mayClear && !mayMisread && !mayGarble {
 		return nil
 	}
-	c := replacementCheck{Replacement: r}
-	if c.stored, err = openWhole(r.Stored); err != nil {
+	check := replacementCheck{Replacement: r}
+	if check.stored, err = openWhole(r.Stored); err != nil {
 		return err
 	}
-	var found *codec.MismatchError
+	var mismatch *codec.MismatchError
 	if mayClear {
-		found = r.checkCleared(c.stored)
+		mismatch = r.checkCleared(check.stored)
 	}
-	if found == nil && mayMisread {
+	if mismatch == nil && mayMisread {
 		given := openRoot(r.Given, 0, asVariable)
-		c.isComplete = sync.OnceValue(func() bool { return len(r.JSON) <= maxComparedJSON && isSameJSON(r.JSON, given.json()) })
-		found = c.compare(given, c.stored)
+		check.isComplete = sync.OnceValue(func() bool { return len(r.JSON) <= maxComparedJSON && isSameJSON(r.JSON, given.json()) })
+		mismatch = check.compare(given, check.stored)
 	}
-	if found == nil && mayGarble && c.stored.exists() {
-		found = new(search).find(c.stored, invalidText, 0)
+	if mismatch == nil && mayGarble && check.stored.exists() {
+		mismatch = new(partSearch).find(check.stored, invalidText, 0)
 	}
-	if found != nil {
-		return found
+	if mismatch != nil {
+		return mismatch
 	}
 	return nil
 }
@@ -240,12 +245,12 @@ func openWhole(unit []byte) (p part, err error) {
 // foreign type.
 type replacementCheck struct {
 	Replacement
-	stored  part
-	foreign map[*codec.TypeDesc]bool
+	stored  part                     // absent if Replacement.Stored is only the beginning of a unit
+	foreign map[*codec.TypeDesc]bool // results of isForeign
 	// isComplete reports whether the JSON has exactly the keys that farm would write.
 	isComplete func() bool
 
-	inInterfaces search // looks for foreign types in the stored interfaces
+	inInterfaces partSearch // looks for foreign types in the stored interfaces
 }
 
 func (c *replacementCheck) isForeign(p part) bool {
@@ -257,7 +262,8 @@ func (c *replacementCheck) isForeign(p part) bool {
 // form. Such JSON may change the value.
 func (c *replacementCheck) isUnambiguous(p part) bool {
 	d := p.desc()
-	if len(d.Fields) == 1 && d.Fields[0].Embedded && p.part(d.Fields[0].Type, 0).plan().ID == "time.Time" {
+	onlyEmbeds := len(d.Fields) == 1 && d.Fields[0].Embedded
+	if onlyEmbeds && p.typeOnly(d.Fields[0].Type).plan().ID == "time.Time" {
 		return true // farm reads only a complete instant
 	}
 	// A program gives the second mark, with settableSuffix, to a type whose own JSON nobody can
@@ -267,8 +273,8 @@ func (c *replacementCheck) isUnambiguous(p part) bool {
 	return c.Options.Methods(d.Name+settableSuffix, InGoForm) && (d.Kind != codec.Struct || c.isComplete())
 }
 
-// refuse returns the finding for a part of a foreign type, and nil for others.
-func (c *replacementCheck) refuse(p part) *codec.MismatchError {
+// refuseForeign returns the error for a part of a foreign type, and nil for others.
+func (c *replacementCheck) refuseForeign(p part) *codec.MismatchError {
 	if !c.isForeign(p) {
 		return nil
 	}
@@ -287,11 +293,12 @@ func (c *replacementCheck) compare(given, stored part) *codec.MismatchError {
 	}
 	switch {
 	case c.isForeign(given) && !c.isUnambiguous(given):
-		if !c.keeps(given, stored) {
-			return c.refuse(given)
+		if !c.isUnchanged(given, stored) {
+			return c.refuseForeign(given)
 		}
-	case given.kind() == codec.Interface && stored.exists(): // JSON cannot name a type
-		return c.inInterfaces.find(stored, c.refuse, 0)
+	case given.kind() == codec.Interface && stored.exists():
+		// JSON cannot name a type, so it would replace any foreign value in a stored interface.
+		return c.inInterfaces.find(stored, c.refuseForeign, 0)
 	case given.hasPointee():
 		if stored.exists() && stored.hasPointee() {
 			return c.compare(given.pointee(), stored.pointee())
@@ -307,13 +314,15 @@ func (c *replacementCheck) compare(given, stored part) *codec.MismatchError {
 	return nil
 }
 
-// keeps reports whether a given value of a foreign type means the same as before.
-func (c *replacementCheck) keeps(given, stored part) bool {
-	if !stored.exists() { // the place is new, or lies behind the beginning of a large unit
+// isUnchanged reports whether a given value of a foreign type means the same as before.
+func (c *replacementCheck) isUnchanged(given, stored part) bool {
+	// A new place may only get the zero value. Without the whole stored value, no place is known to
+	// be new.
+	if !stored.exists() {
 		return given.isZero() && c.stored.exists()
 	}
 	if given.kind() == codec.String { // JSON shows different invalid bytes as the same character
-		return given.read().Text() == stored.read().Text()
+		return given.reader().Text() == stored.reader().Text()
 	}
 	return bytes.Equal(given.json(), stored.json())
 }
@@ -325,15 +334,15 @@ func (c *replacementCheck) compareElements(given, stored part) *codec.MismatchEr
 		old, storedLen = stored.span()
 	}
 	first, n := given.span()
-	for i, x := range first.run(n) {
+	for i, elem := range first.consecutive(n) {
 		if i >= storedLen {
 			old = part{}
 		}
-		if found := c.compare(x, old); found != nil {
-			return within(pathStep{index: i}, found)
+		if mismatch := c.compare(elem, old); mismatch != nil {
+			return prependStep(pathStep{index: i}, mismatch)
 		}
 		if old.exists() {
-			old.at = old.end(1) // moves to the next element
+			old.start = old.end(1) // moves to the next element
 		}
 	}
 	return nil
@@ -343,27 +352,27 @@ func (c *replacementCheck) compareEntries(given, stored part) *codec.MismatchErr
 	type entry struct{ key, value part }
 	before := map[string]entry{}
 	if stored.exists() {
-		for key, x := range stored.entries() {
-			before[string(key.json())] = entry{key, x}
+		for key, value := range stored.entries() {
+			before[string(key.json())] = entry{key, value}
 		}
 	}
-	for key, x := range given.entries() {
+	for key, value := range given.entries() {
 		old := before[string(key.json())]
-		if found := cmp.Or(c.compare(key, old.key), c.compare(x, old.value)); found != nil {
-			return within(pathStep{key: key}, found)
+		if mismatch := cmp.Or(c.compare(key, old.key), c.compare(value, old.value)); mismatch != nil {
+			return prependStep(pathStep{key: key}, mismatch)
 		}
 	}
 	return nil
 }
 
 func (c *replacementCheck) compareFields(given, stored part) *codec.MismatchError {
-	for i, x := range given.structFields() {
+	for i, field := range given.structFields() {
 		var old part
 		if stored.exists() {
 			old = stored.member([]int{i})
 		}
-		if found := c.compare(x, old); found != nil {
-			return within(pathStep{name: given.desc().Fields[i].Name}, found)
+		if mismatch := c.compare(field, old); mismatch != nil {
+			return prependStep(pathStep{name: given.desc().Fields[i].Name}, mismatch)
 		}
 	}
 	return nil

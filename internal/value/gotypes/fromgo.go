@@ -17,6 +17,10 @@ import (
 	"farm/internal/value/valuejson"
 )
 
+// This file encodes a Go value on the side of its sender. The Mode decides which fields travel, and
+// whether JSON methods are called. A sentPlanner applies these decisions to the plan of the type,
+// and the codec then encodes the value with that sent plan.
+
 // Mode selects the rules by which a Go value travels to another type. The numbers are part of
 // farm's API.
 type Mode uint32
@@ -27,7 +31,8 @@ const (
 	// struct as a map, a slice as a []any and a number as a float64, unless the value comes from an
 	// interface and has a predeclared type.
 	Loose Mode = 4
-	// Plain is Loose without the exception for values from interfaces.
+	// Plain is Loose without the exception for values from interfaces. It also gives each reference
+	// to a shared pointer or map its own copy.
 	Plain Mode = 1
 	// Exact ignores JSON methods, and keeps the types in interfaces. Only this mode refuses to
 	// round a float.
@@ -76,7 +81,7 @@ func (m Mode) sentPlan(pl *codec.Plan) *codec.Plan {
 		cache = &pl.SentExactly
 	}
 	if cache.Load() == nil {
-		cache.Store((&sentPlanner{exact: m == Exact}).finished(pl))
+		cache.Store((&sentPlanner{exact: m == Exact}).finishedPlan(pl))
 	}
 	return cache.Load()
 }
@@ -84,17 +89,17 @@ func (m Mode) sentPlan(pl *codec.Plan) *codec.Plan {
 // sentPlanner derives the plan with which a Go type is sent from its ordinary plan. It drops the
 // fields that stay behind, and replaces a type by its JSON if a method writes that.
 type sentPlanner struct {
-	exact     bool
+	exact     bool // for the mode Exact
 	onlyPlain bool // leave out the unexported fields that can have values which cannot be stored
 	made      map[sentKey]*codec.Plan
 
 	byFields func(*codec.Plan) bool // chooses types that travel by their fields although they could store themselves; can be nil
 }
 
-// finished returns the finished plan for a type.
-func (s *sentPlanner) finished(pl *codec.Plan) *codec.Plan {
+// finishedPlan returns the finished plan for a type.
+func (s *sentPlanner) finishedPlan(pl *codec.Plan) *codec.Plan {
 	s.made = map[sentKey]*codec.Plan{}
-	sent := s.plan(pl, false)
+	sent := s.plan(pl, false /* addressable */)
 	codec.FinishAll(s.made)
 	for _, made := range s.made {
 		if made.MinSize == 0 { // without the fields that stay behind, the receiver's type has no memory
@@ -113,7 +118,7 @@ type sentKey struct {
 // plan returns the plan for a type. As in encoding/json, only the values behind pointers and in
 // slices are addressable.
 func (s *sentPlanner) plan(from *codec.Plan, addressable bool) *codec.Plan {
-	key := sentKey{from, !s.exact && !addressable && containsPointerMarshaler(from)}
+	key := sentKey{from: from, byValue: !s.exact && !addressable && containsPointerMarshaler(from)}
 	switch marshal := s.marshaler(from, addressable); {
 	case s.made[key] != nil:
 		return s.made[key]
@@ -122,11 +127,12 @@ func (s *sentPlanner) plan(from *codec.Plan, addressable bool) *codec.Plan {
 	case codec.IsLibrary(from.Pkg):
 		return from
 	}
-	if own := s.selfStoredPlan(from); own != nil {
-		return own
+	if selfStored := s.selfStoredPlan(from); selfStored != nil {
+		return selfStored
 	}
 	hasMethods := s.exact && from.Name != "" && (valuejson.ImplementsMarshaler(from.Type) || valuejson.ImplementsUnmarshaler(from.Type))
-	if from.Elem == nil && from.Kind != codec.Struct && !hasMethods {
+	hasComponents := from.Elem != nil || from.Kind == codec.Struct
+	if !hasComponents && !hasMethods {
 		return from
 	}
 	to := &codec.Plan{Kind: from.Kind, ID: from.ID, Pkg: from.Pkg, Name: from.Name, Type: from.Type, Len: from.Len}
@@ -139,16 +145,17 @@ func (s *sentPlanner) plan(from *codec.Plan, addressable bool) *codec.Plan {
 		to.Pkg = bypassedPath(from)
 	}
 	if from.Key != nil {
-		to.Key = s.key(from.Key)
+		to.Key = s.keyPlan(from.Key)
 	}
 	if from.Elem != nil {
-		to.Elem = s.plan(from.Elem, from.Kind == codec.Pointer || from.Kind == codec.Slice || (from.Kind == codec.Array && addressable))
+		elemAddressable := from.Kind == codec.Pointer || from.Kind == codec.Slice || (from.Kind == codec.Array && addressable)
+		to.Elem = s.plan(from.Elem, elemAddressable)
 	}
 	for _, f := range from.Fields {
 		isSizeCache := !s.exact && f.Name == codec.SizeField && codec.IsMessage(from.Type) // proto.Marshal fills it
 		// A type such as "type Day time.Time" keeps all its fields.
-		if isOwnTime(from) || (!s.leavesOut(f) && !isSizeCache) {
-			to.Fields = append(to.Fields, s.field(f, addressable))
+		if isDefinedAsTime(from) || (!s.leavesOut(f) && !isSizeCache) {
+			to.Fields = append(to.Fields, s.sentField(f, addressable))
 		}
 	}
 	return to
@@ -189,28 +196,29 @@ func containsPointerMarshaler(pl *codec.Plan) bool {
 // marshalByValue returns the JSON of a value without the method of its pointer. It refuses JSON
 // from which the type's UnmarshalJSON would read another value without an error.
 func marshalByValue(v reflect.Value) ([]byte, error) {
-	j, err := plainjson.MarshalExact(v.Interface())
+	text, err := plainjson.MarshalExact(v.Interface())
 	if err != nil {
 		return nil, err
 	}
-	read := func(j []byte) (any, bool) {
-		back := reflect.New(v.Type()).Interface()
-		return back, json.Unmarshal(j, back) == nil
+	decode := func(text []byte) (pointer any, ok bool) {
+		pointer = reflect.New(v.Type()).Interface()
+		return pointer, json.Unmarshal(text, pointer) == nil
 	}
-	// Compare with the JSON that the pointer's method writes. After an error, hasWant is false.
-	own, _ := marshalWhole(v)
-	got, hasGot := read(j)
-	want, hasWant := read(own)
+	// The text is right if it decodes to the same value as the JSON of the pointer's method, or to
+	// the original value. After an error of marshalWhole, hasWant is false.
+	pointerJSON, _ := marshalWhole(v)
+	got, hasGot := decode(text)
+	want, hasWant := decode(pointerJSON)
 	if hasGot && hasWant && !reflect.DeepEqual(got, want) && !reflect.DeepEqual(got, v.Addr().Interface()) {
 		return nil, fmt.Errorf("only *%v writes the JSON that its UnmarshalJSON expects: pass a pointer", v.Type())
 	}
-	return j, nil
+	return text, nil
 }
 
-// key returns the plan of a map's keys, for which encoding/json calls only MarshalText.
-func (s *sentPlanner) key(from *codec.Plan) *codec.Plan {
+// keyPlan returns the plan of a map's keys, for which encoding/json calls only MarshalText.
+func (s *sentPlanner) keyPlan(from *codec.Plan) *codec.Plan {
 	if s.exact || !travelsAsJSON(from) {
-		return s.plan(from, false)
+		return s.plan(from, false /* addressable */)
 	}
 	if from.Kind == codec.String || !from.Type.Implements(valuejson.MethodTypes["MarshalText"]) {
 		return from
@@ -218,7 +226,9 @@ func (s *sentPlanner) key(from *codec.Plan) *codec.Plan {
 	return marshaledPlan(from, func(v reflect.Value) ([]byte, error) { return v.Interface().(encoding.TextMarshaler).MarshalText() })
 }
 
-func (s *sentPlanner) field(f codec.Field, addressable bool) codec.Field {
+// sentField returns a field with its sent plan. If a method writes the JSON of the field, and the
+// tag omits the value, that JSON is empty.
+func (s *sentPlanner) sentField(f codec.Field, addressable bool) codec.Field {
 	marshal := s.marshaler(f.Plan, addressable || !token.IsExported(f.Name))
 	if marshal == nil {
 		f.Plan = s.plan(f.Plan, addressable)
@@ -251,22 +261,19 @@ func tagOmits(options []string, v reflect.Value) bool {
 // always do. The mode Exact also leaves out resources with the tag `json:"-"`. The other modes
 // leave out all fields with that tag, and unexported resources.
 func (s *sentPlanner) leavesOut(f codec.Field) bool {
-	in := f.Plan
-	if in.Kind == codec.Pointer {
-		in = in.Elem
-	}
-	tagged := reflect.StructTag(f.Tag).Get("json") == "-"
+	base := behindPointer(f.Plan)
+	skippedByJSON := reflect.StructTag(f.Tag).Get("json") == "-"
 	switch {
-	case f.Name == "_", isNeverStored(reflect.StructTag(f.Tag)), in.Pkg == "sync" && in.Kind == codec.Opaque:
+	case f.Name == "_", isNeverStored(reflect.StructTag(f.Tag)), base.Pkg == "sync" && base.Kind == codec.Opaque:
 		return true
 	case s.exact:
-		return tagged && isResource(f.Plan)
-	case f.Embedded && in.Kind == codec.Struct: // the outer struct has its fields
-		return tagged
+		return skippedByJSON && isResource(f.Plan)
+	case f.Embedded && base.Kind == codec.Struct: // the outer struct has its fields
+		return skippedByJSON
 	case s.onlyPlain && !token.IsExported(f.Name):
-		return tagged || !isPlainData(f.Plan, map[*codec.Plan]bool{})
+		return skippedByJSON || !isPlainData(f.Plan, map[*codec.Plan]bool{})
 	}
-	return tagged || (!token.IsExported(f.Name) && isResource(f.Plan))
+	return skippedByJSON || (!token.IsExported(f.Name) && isResource(f.Plan))
 }
 
 // isResource reports whether a type belongs to its process and is no data: a function, channel,
@@ -330,31 +337,32 @@ func marshaledPlan(from *codec.Plan, marshal func(reflect.Value) ([]byte, error)
 // marshalWhole returns the JSON of an addressable value. It refuses a struct that has only
 // inherited its method from an embedded field, and would lose another field.
 func marshalWhole(v reflect.Value) ([]byte, error) {
-	j, err := plainjson.MarshalExact(v.Addr().Interface())
+	text, err := plainjson.MarshalExact(v.Addr().Interface())
 	if err != nil || v.Kind() != reflect.Struct {
-		return j, err
+		return text, err
 	}
 	// inherited names the embedded field whose JSON equals the whole JSON. other names a further
 	// field with data.
 	inherited, other := "", ""
-	for f, x := range v.Fields() {
+	for f, field := range v.Fields() {
 		if f.Anonymous && valuejson.ImplementsMarshaler(f.Type) {
-			own, err := plainjson.MarshalExact(settable(x).Addr().Interface())
-			if err == nil && bytes.Equal(own, j) {
+			fieldJSON, err := plainjson.MarshalExact(settable(field).Addr().Interface())
+			if err == nil && bytes.Equal(fieldJSON, text) {
 				inherited = f.Name
 			}
-		} else if !x.IsZero() && f.Tag.Get("json") != "-" {
+		} else if !field.IsZero() && f.Tag.Get("json") != "-" {
 			other = f.Name
 		}
 	}
 	if inherited == "" || other == "" {
-		return j, nil
+		return text, nil
 	}
-	back := reflect.New(v.Type())
-	if json.Unmarshal(j, back.Interface()) != nil || back.Elem().FieldByName(other).IsZero() {
+	// The struct may have its own method after all, so test whether the other field comes back.
+	decoded := reflect.New(v.Type())
+	if json.Unmarshal(text, decoded.Interface()) != nil || decoded.Elem().FieldByName(other).IsZero() {
 		return nil, fmt.Errorf("the JSON method of the embedded %s leaves out the field %s", inherited, other)
 	}
-	return j, nil
+	return text, nil
 }
 
 // settable returns an addressable value in a form that can be used although it is an unexported

@@ -38,25 +38,25 @@ func mayHaveGaps(d codec.TypeDesc) bool {
 	})
 }
 
-// dataIn returns a test for search.find that finds data in a gap. The test skips each field for
-// which ignores returns true. ignores can be nil.
-func dataIn(gaps valuejson.Gaps, ignores func(part, jsonfields.Field[int]) bool) func(part) *codec.MismatchError {
+// dataInGapsTest returns a test for partSearch.find that finds data in a gap. The test skips each
+// field for which the function ignores, which can be nil, returns true.
+func dataInGapsTest(gaps valuejson.Gaps, ignores func(part, jsonfields.Field[int]) bool) func(part) *codec.MismatchError {
 	type typeGaps struct {
 		fields  []jsonfields.Field[int]
 		isWhole bool // the whole type is a gap
 	}
 	var known map[int]typeGaps
 	return func(p part) *codec.MismatchError {
-		g := cached(&known, p.typ, func() (g typeGaps) {
-			g.fields, g.isWhole = p.GapsIn(gaps, p.typ)
-			g.fields = slices.DeleteFunc(g.fields, func(f jsonfields.Field[int]) bool { return ignores != nil && ignores(p, f) })
-			return g
+		inType := cached(&known, p.typ, func() (inType typeGaps) {
+			inType.fields, inType.isWhole = p.GapsIn(gaps, p.typ)
+			inType.fields = slices.DeleteFunc(inType.fields, func(f jsonfields.Field[int]) bool { return ignores != nil && ignores(p, f) })
+			return inType
 		})
-		if g.isWhole && !p.isZero() {
+		if inType.isWhole && !p.isZero() {
 			return &codec.MismatchError{}
 		}
-		for _, f := range g.fields {
-			if x := p.member(f.Path); x.exists() && !x.isZero() {
+		for _, f := range inType.fields {
+			if field := p.member(f.Path); field.exists() && !field.isZero() {
 				return &codec.MismatchError{Path: "." + f.Name}
 			}
 		}
@@ -64,8 +64,8 @@ func dataIn(gaps valuejson.Gaps, ignores func(part, jsonfields.Field[int]) bool)
 	}
 }
 
-// hasAnyMethod returns a function for search.skips. It reports whether a type of the namespace has
-// one of the methods.
+// hasAnyMethod returns a function for partSearch.skips. It reports whether a type of the namespace
+// has one of the methods.
 func hasAnyMethod(methods func(name, method string) bool, names ...string) func(part) bool {
 	return func(p part) bool {
 		name, _, _ := strings.Cut(p.desc().Name, "[")
@@ -73,30 +73,31 @@ func hasAnyMethod(methods func(name, method string) bool, names ...string) func(
 	}
 }
 
-// CheckShown examines j, which is the JSON of a root, and was written with the options. Nil Gaps
-// stand for the JSON of encoding/json. The warning names data that j lacks. If j has only {} for
-// that data, CheckShown returns a *codec.MismatchError instead.
-func CheckShown(unit []byte, index int, j []byte, opt valuejson.MarshalOptions) (warning string, err error) {
+// CheckShown checks whether jsonText, which was written for a root with the options opt, shows all
+// data of that root. If opt.Gaps is nil, the text is the JSON of encoding/json. The warning names
+// data that the text lacks. If the text has only {} for that data, CheckShown returns a
+// *codec.MismatchError instead.
+func CheckShown(unit []byte, index int, jsonText []byte, opt valuejson.MarshalOptions) (warning string, err error) {
 	if !MayHaveGaps(unit) || (opt.Gaps != nil && opt.Gaps.IsEmpty()) {
 		return "", nil
 	}
 	writesItself := hasAnyMethod(opt.Methods, "MarshalJSON", "MarshalText")
 	isTagged := func(_ part, f jsonfields.Field[int]) bool { return f.Fate == jsonfields.Skipped }
-	lacking := (&search{skips: writesItself}).findIn(unit, index, dataIn(opt.Gaps, isTagged))
+	lacking := (&partSearch{skips: writesItself}).findIn(unit, index, dataInGapsTest(opt.Gaps, isTagged))
 	if lacking == nil {
 		return "", nil
 	}
 	// Missing data is only a warning, unless the JSON shows nothing at all of the struct that has
 	// it.
 	emptied := lacking
-	if hasValues := len(bytes.Trim(j, "[]{},")) > 0; hasValues {
+	if hasValues := len(bytes.Trim(jsonText, "[]{},")) > 0; hasValues {
 		// This search looks only for a struct that JSON shows as {}. isPartial excludes all other
 		// gaps.
 		isPartial := func(p part, f jsonfields.Field[int]) bool {
 			return opt.Gaps != nil || isTagged(p, f) || codec.IsLibrary(p.desc().Pkg) || len(valuejson.Fields(p.typ, p.Shape)) > 0
 		}
-		s := search{skips: hasAnyMethod(opt.Methods, "MarshalJSON", "MarshalText", InGoForm)}
-		emptied = s.findIn(unit, index, dataIn(nil, isPartial))
+		s := partSearch{skips: hasAnyMethod(opt.Methods, "MarshalJSON", "MarshalText", InGoForm)}
+		emptied = s.findIn(unit, index, dataInGapsTest(nil, isPartial))
 	}
 	if emptied == nil {
 		return "value" + lacking.Path + " has data that this JSON does not show", nil
@@ -106,42 +107,42 @@ func CheckShown(unit []byte, index int, j []byte, opt valuejson.MarshalOptions) 
 	return "", emptied
 }
 
-// CompleteJSON adds the unexported fields to j, which is the JSON of a result with the given
-// options. It returns j if a method has written it, or if those fields close a cycle, need a method
-// or exceed the limit.
-func CompleteJSON(unit, j []byte, opt valuejson.MarshalOptions) []byte {
+// CompleteJSON adds the unexported fields to jsonText, which is the JSON of a result with the given
+// options. It returns jsonText if a method has written it, or if those fields close a cycle, need a
+// method or exceed the limit.
+func CompleteJSON(unit, jsonText []byte, opt valuejson.MarshalOptions) []byte {
 	if !MayHaveGaps(unit) {
-		return j
+		return jsonText
 	}
-	if plain, _ := valuejson.Marshal(unit, 0, opt); !bytes.Equal(plain, j) {
-		return j
+	if plain, _ := valuejson.Marshal(unit, 0, opt); !bytes.Equal(plain, jsonText) {
+		return jsonText
 	}
 	opt.Unexported = true
 	whole, err := valuejson.Marshal(unit, 0, opt)
 	if err != nil {
-		return j
+		return jsonText
 	}
 	return whole
 }
 
 // checkCleared returns an error if the stored value has data in a gap of the JSON.
 func (r Replacement) checkCleared(stored part) *codec.MismatchError {
-	found := &codec.MismatchError{} // without the whole value, each gap may have data
+	mismatch := &codec.MismatchError{} // without the whole value, each gap may have data
 	if stored.exists() {
-		s := search{skips: hasAnyMethod(r.Options.Methods, "UnmarshalJSON", "UnmarshalText")}
-		found = s.find(stored, dataIn(r.Options.Gaps, nil), 0)
+		s := partSearch{skips: hasAnyMethod(r.Options.Methods, "UnmarshalJSON", "UnmarshalText")}
+		mismatch = s.find(stored, dataInGapsTest(r.Options.Gaps, nil), 0)
 	}
-	if found != nil {
+	if mismatch != nil {
 		const reason = "the JSON has nothing for this part, so it would clear its data: edit the output of farm get, " +
 			"or change the variable in a cell. To give the data up, first run the cell %q"
-		found.Reason = fmt.Sprintf(reason, r.Reset)
+		mismatch.Reason = fmt.Sprintf(reason, r.Reset)
 	}
-	return found
+	return mismatch
 }
 
-// invalidText is a test for search.find. It finds a text whose bytes JSON shows as U+FFFD.
+// invalidText is a test for partSearch.find. It finds a text whose bytes JSON shows as U+FFFD.
 func invalidText(p part) *codec.MismatchError {
-	if p.kind() != codec.String || utf8.ValidString(p.read().Text()) {
+	if p.kind() != codec.String || utf8.ValidString(p.reader().Text()) {
 		return nil
 	}
 	return &codec.MismatchError{Reason: "JSON cannot carry this text, which is not valid UTF-8: change the variable in a cell"}

@@ -11,7 +11,8 @@ import (
 
 // This file recognises pointers from a Receiver to the package-level data of its program. Another
 // process would decode such a pointer as a copy, so comparisons such as errors.Is would depend on
-// the process.
+// the process. The codec calls CheckPointer for each pointer that it encodes. RefuseGlobal and
+// WatchGlobal register the variables of the program beforehand.
 
 // maxExecutable is the greatest distance between two addresses in the data of an executable, in
 // bytes.
@@ -20,34 +21,35 @@ const maxExecutable = 1 << 31
 // inExecutable exists only for its address, which is in the data of the executable.
 var inExecutable byte
 
-// globals has the names of package-level variables by the pointers that they hold.
-type globals map[unsafe.Pointer]string
+// globalNames has the names of package-level variables by the pointers that they hold.
+type globalNames map[unsafe.Pointer]string
 
 // RefuseGlobal makes the codec refuse the pointer that a package-level variable holds.
 func (r *Receiver) RefuseGlobal(name string, pointer reflect.Value) {
-	r.types.globals[pointer.UnsafePointer()] = name
+	r.types.refusedGlobals[pointer.UnsafePointer()] = name
 }
 
-// maxSharedValues limits the values that WatchGlobal visits in one variable, so that a process
-// starts quickly.
-const maxSharedValues = 2000
+// maxVisitedValues limits the values that WatchGlobal and sharingCheck visit in one variable, so
+// that they stay cheap.
+const maxVisitedValues = 2000
 
 // WatchGlobal makes the codec warn of the pointers in a package-level variable. If the variable has
 // a time zone, decoded times in that zone get the same *time.Location. If deep is set, WatchGlobal
 // follows pointers, and nothing may change their targets during the call.
 func (r *Receiver) WatchGlobal(name string, variable reflect.Value, deep bool) {
+	// Search breadth first. add reports whether the queue has space for further values.
 	queue := []reflect.Value{variable}
 	add := func(v reflect.Value) bool {
-		if len(queue) < maxSharedValues && v.IsValid() {
+		if len(queue) < maxVisitedValues && v.IsValid() {
 			queue = append(queue, v)
 		}
-		return len(queue) < maxSharedValues
+		return len(queue) < maxVisitedValues
 	}
 	for i := 0; i < len(queue); i++ {
 		v := queue[i]
 		if v.Kind() != reflect.Pointer {
 			eachComponent(v, add)
-		} else if r.types.recordShared(name, v) && deep {
+		} else if r.types.watchPointer(name, v) && deep {
 			add(v.Elem())
 		}
 	}
@@ -67,7 +69,7 @@ func eachComponent(v reflect.Value, yield func(reflect.Value) bool) {
 		}
 	case reflect.Slice, reflect.Array, reflect.Map:
 		// Basic elements have no pointers.
-		if k := codec.ReflectKinds[v.Type().Elem().Kind()]; k <= codec.String {
+		if k := codec.ReflectKinds[v.Type().Elem().Kind()]; isBasicKind(k) {
 			return
 		}
 		for _, element := range v.Seq2() {
@@ -78,35 +80,35 @@ func eachComponent(v reflect.Value, yield func(reflect.Value) bool) {
 	}
 }
 
-// recordShared records a pointer of a package-level variable, and reports whether it is new.
-func (t *programTypes) recordShared(name string, pointer reflect.Value) bool {
-	q := pointer.UnsafePointer()
-	if q == nil || t.shared[q] != "" {
+// watchPointer records a pointer of a package-level variable, and reports whether it is new.
+func (t *programTypes) watchPointer(name string, pointer reflect.Value) bool {
+	addr := pointer.UnsafePointer()
+	if addr == nil || t.watchedGlobals[addr] != "" {
 		return false
 	}
-	t.shared[q] = name
+	t.watchedGlobals[addr] = name
 	if pointer.Type() == reflect.TypeFor[*time.Location]() {
-		codec.AdoptZone((*time.Location)(q))
+		codec.AdoptZone((*time.Location)(addr))
 	}
 	return true
 }
 
 // CheckPointer implements codec.ProgramEngine.
-func (t *programTypes) CheckPointer(variable string, elem *codec.Plan, q unsafe.Pointer) (reason string) {
-	reason = t.globals.describe(elem, q)
-	// Code recognizes an error by its address, so a copy is never as good.
-	if reason == "" && t.shared[q] != "" && reflect.PointerTo(elem.Type).Implements(codec.ErrorType) {
-		reason = t.shared.describe(elem, q)
+func (t *programTypes) CheckPointer(variable string, elem *codec.Plan, addr unsafe.Pointer) (reason string) {
+	reason = t.refusedGlobals.refusalReason(elem, addr)
+	// Code recognizes an error by its address, so a watched pointer to an error is refused too.
+	if reason == "" && t.watchedGlobals[addr] != "" && reflect.PointerTo(elem.Type).Implements(codec.ErrorType) {
+		reason = t.watchedGlobals.refusalReason(elem, addr)
 	}
 	if reason == "" {
-		t.checkShared(variable, elem, q)
+		t.checkShared(variable, elem, addr)
 	}
 	return reason
 }
 
 // checkShared warns if a field has a pointer that a package-level variable has too.
-func (t *programTypes) checkShared(field string, elem *codec.Plan, q unsafe.Pointer) {
-	name := t.shared[q]
+func (t *programTypes) checkShared(field string, elem *codec.Plan, addr unsafe.Pointer) {
+	name := t.watchedGlobals[addr]
 	if name == "" || elem.Kind == codec.Opaque {
 		return
 	}
@@ -114,29 +116,29 @@ func (t *programTypes) checkShared(field string, elem *codec.Plan, q unsafe.Poin
 		", so another process gets a copy of it")
 }
 
-// describe returns the reason to refuse a pointer to a value of the given type, or "".
-func (g globals) describe(elem *codec.Plan, q unsafe.Pointer) string {
+// refusalReason returns the reason to refuse a pointer to a value of the given type, or "".
+func (g globalNames) refusalReason(elem *codec.Plan, addr unsafe.Pointer) string {
 	const harm = ", which another process would replace with a copy"
-	switch name := g[q]; {
+	switch name := g[addr]; {
 	case elem.Kind == codec.Opaque: // such as a regexp.Regexp, whose copy is as good
 		return ""
 	case name != "":
 		return "the pointer in the package-level variable " + name + harm
-	case isStatic(q):
+	case isStatic(addr):
 		return "a pointer to a package-level " + elem.Type.String() + harm
 	}
 	return ""
 }
 
-// isStatic reports whether the linker has allocated the memory at q.
-func isStatic(q unsafe.Pointer) bool {
-	a, b := uintptr(q), uintptr(unsafe.Pointer(&inExecutable))
-	if max(a, b)-min(a, b) > maxExecutable {
+// isStatic reports whether the linker has allocated the memory at addr.
+func isStatic(addr unsafe.Pointer) bool {
+	address, known := uintptr(addr), uintptr(unsafe.Pointer(&inExecutable))
+	if distance := max(address, known) - min(address, known); distance > maxExecutable {
 		return false
 	}
 	// The heap can be that near too. For memory that the runtime never frees, AddCleanup returns
 	// the zero Cleanup.
-	cleanup := runtime.AddCleanup((*byte)(q), func(int) {}, 0)
+	cleanup := runtime.AddCleanup((*byte)(addr), func(int) {}, 0)
 	cleanup.Stop()
 	return cleanup == runtime.Cleanup{}
 }

@@ -15,12 +15,13 @@ import (
 // namespace marks the types whose Go form it holds. The checks in this file keep one form from
 // being read as the other.
 
-// InGoForm is the name of that mark. Each function Methods in the options of package valuejson
-// reports the mark as if the type had a method with this name.
+// InGoForm is the name of that mark. The options of package valuejson have a callback Methods,
+// which tells whether a type of the namespace has a method. That callback reports the mark as if
+// the type had a method with this name.
 const InGoForm = "InGoForm"
 
 // bypassedPrefix begins the package path of a type whose JSON methods the mode Exact has bypassed.
-// No variable has such a type.
+// Such a path occurs only in a sent unit, and never in the type of a variable.
 const bypassedPrefix = "bypassed.json/"
 
 func isBypassed(pkg string) bool { return strings.HasPrefix(pkg, bypassedPrefix) }
@@ -38,7 +39,8 @@ func (u *openUnit) hasJSONForm() bool {
 // hasNoNames reports whether a type consists only of predeclared types, without structs. A variable
 // that has got its type from JSON has such a type.
 func hasNoNames(pl *codec.Plan) bool {
-	return consistsOf(pl, func(*codec.Plan) bool { return false }, false)
+	acceptNone := func(*codec.Plan) bool { return false }
+	return consistsOf(pl, acceptNone, false /* allowStructs */)
 }
 
 // errJSONForm refuses a declaration for a variable that holds the JSON form.
@@ -68,7 +70,8 @@ func checkWrittenForm(opt valuejson.ReadOptions, p part, to *codec.Plan) error {
 // checkReadForm returns an error if the mode Exact could take the JSON form of a type for its Go
 // form.
 func checkReadForm(p part, to reflect.Type) error {
-	if (hasNoNames(p.plan()) || p.hasJSONForm()) && ReadsJSON(reflect.Zero(to).Interface()) {
+	mayBeJSONForm := hasNoNames(p.plan()) || p.hasJSONForm()
+	if mayBeJSONForm && ReadsJSON(reflect.Zero(to).Interface()) {
 		return errJSONForm()
 	}
 	return nil
@@ -87,6 +90,6 @@ func storesGoForm(p part, to *codec.Plan) bool {
 	}
 	// Without a mark, the part has the Go form if it has the same name and fields as the target,
 	// and either belongs to a library or cannot be read back from JSON.
-	isSame := d.Name == to.Name && (to.Kind != codec.Struct || p.match(to).direct)
+	isSame := d.Name == to.Name && (to.Kind != codec.Struct || p.matchFields(to).sameGoNames)
 	return isSame && (codec.IsLibrary(d.Pkg) || !p.survivesJSON())
 }

@@ -2,11 +2,12 @@ package gotypes
 
 import (
 	"reflect"
+	"strings"
 	"unsafe"
 )
 
-// typelinks returns the types without names, as offsets in sections. Go promises to keep this
-// function for other packages.
+// typelinks returns the executable's unnamed types, such as *T, as offsets in sections of its
+// memory. Go promises to keep this function for other packages.
 //
 //go:linkname typelinks reflect.typelinks
 func typelinks() (sections []unsafe.Pointer, offsets [][]int32)
@@ -25,6 +26,10 @@ func linkedTypes() (named []reflect.Type) {
 	}
 	return named
 }
+
+// isGenericShape reports whether a type name belongs to the compiler's stand-in for the instances
+// of a generic type.
+func isGenericShape(name string) bool { return strings.Contains(name, "go.shape.") }
 
 // typeAt returns the type with a descriptor, which is the first word of an empty interface.
 func typeAt(descriptor unsafe.Pointer) reflect.Type {

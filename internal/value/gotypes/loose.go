@@ -16,7 +16,8 @@ import (
 )
 
 // This file chooses the types of values that nobody has declared: of new variables, and of the
-// contents of interfaces. A value gets the type of its JSON if that type holds it.
+// contents of interfaces. A value gets the type of its JSON if that type holds it. The second half
+// of the file tells callers whether a value can take the way through JSON without a loss.
 
 var bytesPlan = codec.PlanOfReflect(reflect.TypeFor[[]byte]())
 
@@ -27,19 +28,20 @@ func InferUnit(unit []byte) (data []byte, typ string, err error) { return unstat
 // whole floats stay floats, and bytes stay bytes. It returns the errors of Convert.
 func (m Mode) Infer(unit []byte) (data []byte, typ string, err error) {
 	defer codec.RecoverError(&err)
-	p := openRoot(unit, 0, valuejson.MarshalOptions{})
+	p := openFirstRoot(unit)
 	p.mode = m
 	to := p.resolved().variableType()
 	if to == valuejson.AnyPlan {
 		return nil, "", &codec.MismatchError{Reason: "the value has no type in JSON"}
 	}
 	if p.resolved().kind() == codec.Struct {
-		// Compare with the type that the exported fields alone would get, which are all that the
-		// mode unstated shows.
+		// If the exported fields alone would give a map of numbers, but the unexported fields do
+		// not fit that map, the variable gets the type any, for the reason that Widen gives. The
+		// mode unstated shows only the exported fields.
 		p.mode = unstated
 		exported := p.resolved().variableType()
 		hasNumbers := exported == valuejson.MapPlans[valuejson.IntPlan] || exported == valuejson.MapPlans[valuejson.FloatPlan]
-		if hasNumbers && to != exported { // unexported fields need a wider type; see Widen
+		if hasNumbers && to != exported {
 			to = valuejson.AnyPlan
 		}
 	}
@@ -53,13 +55,14 @@ func (m Mode) Infer(unit []byte) (data []byte, typ string, err error) {
 // The new type is any, and holds a map[string]any. With the type map[string]any, a cell such as
 // x["n"] == 1 would still compile, but would always be false.
 func (m Mode) Widen(typ string, unit []byte) (data []byte, wider string, err error) {
-	// ok reports whether typ is a map type with plain elements that Infer can choose.
-	ok := false
+	// isInferredMap is set if typ is a map with scalar elements that Infer can choose.
+	isInferredMap := false
 	for _, narrow := range valuejson.MapPlans {
-		ok = ok || (narrow.ID == typ && narrow.Elem.Kind != codec.Interface)
+		isInferredMap = isInferredMap || (narrow.ID == typ && narrow.Elem.Kind != codec.Interface)
 	}
 	err = codec.Caught(func() {
-		if p := openRoot(unit, 0, valuejson.MarshalOptions{}); ok && p.resolved().kind() == codec.Struct && !p.hasGoForm() {
+		p := openFirstRoot(unit)
+		if isInferredMap && p.resolved().kind() == codec.Struct && !p.hasGoForm() {
 			data = m.convert(p, valuejson.AnyPlan)
 		}
 	})
@@ -78,25 +81,25 @@ func (p part) variableType() *codec.Plan {
 	case p.isNil():
 		return valuejson.AnyPlan
 	case p.isText():
-		t := valuejson.ParseFromGo(p.json())
-		return t.InferType(t.Root)
+		doc := valuejson.ParseFromGo(p.json())
+		return doc.InferType(doc.Root)
 	case p.isBytes():
 		return bytesPlan
 	case p.isList():
 		first, n := p.span()
-		if first.kind() <= codec.String && !first.isText() {
+		if isBasicKind(first.kind()) && !first.isText() {
 			n = min(n, 1) // all elements have the same type
 		}
-		for _, x := range first.run(n) {
-			common.Add(x.resolved().scalarType())
+		for _, elem := range first.consecutive(n) {
+			common.Add(elem.resolved().scalarType())
 			if common.Found == valuejson.AnyPlan {
 				break
 			}
 		}
 		return valuejson.SlicePlans[common.Plan()]
 	case p.hasNames():
-		for _, x := range p.named() {
-			common.Add(x.value.resolved().scalarType())
+		for _, elem := range p.namedParts() {
+			common.Add(elem.value.resolved().scalarType())
 		}
 		return valuejson.MapPlans[common.Plan()]
 	}
@@ -109,14 +112,14 @@ func (p part) variableType() *codec.Plan {
 func (p part) scalarType() (pl *codec.Plan, fitsFloat bool) {
 	switch k := p.kind(); {
 	case p.isText():
-		t := valuejson.ParseFromGo(p.json())
-		return t.ScalarType(t.Root), !t.IsNumber(t.Root) || t.FitsFloat(t.Root)
+		doc := valuejson.ParseFromGo(p.json())
+		return doc.ScalarType(doc.Root), !doc.IsNumber(doc.Root) || doc.FitsFloat(doc.Root)
 	case isIntegerKind(k):
 		_, fitsFloat = p.asFloat()
 		return valuejson.IntPlan, fitsFloat
 	case isFloatKind(k):
 		return valuejson.FloatPlan, true
-	case k == codec.Complex64 || k == codec.Complex128:
+	case isComplexKind(k):
 		return valuejson.ComplexPlan, true
 	case k == codec.String:
 		return valuejson.StringPlan, true
@@ -133,11 +136,11 @@ func (p part) looseType() *codec.Plan {
 	case p.isNil():
 		return nil
 	case p.isText():
-		t := valuejson.ParseFromGo(p.json())
-		if t.IsNull(t.Root) {
+		doc := valuejson.ParseFromGo(p.json())
+		if doc.IsNull(doc.Root) {
 			return nil
 		}
-		return t.InterfaceType(t.Root)
+		return doc.InterfaceType(doc.Root)
 	case p.isBytes():
 		return bytesPlan
 	case p.isList():
@@ -158,15 +161,16 @@ func (p part) looseType() *codec.Plan {
 
 // keepsType reports whether a part keeps its own type in an empty interface.
 func (m Mode) keepsType(p part) bool {
-	x := p.content()
+	content := p.content()
 	switch {
 	case m == Exact || m == Argument:
-		return isKnown(x.plan()) && (p.kind() == codec.Interface || m == Exact || p.isRoot())
-	case x.resolved().isStdState():
-		return isKnown(x.plan())
+		wantsOwnType := p.kind() == codec.Interface || m == Exact || p.isOnlyRoot()
+		return isDecodableEverywhere(content.plan()) && wantsOwnType
+	case content.resolved().isStdState():
+		return isDecodableEverywhere(content.plan())
 	}
-	isOwn := func(pl *codec.Plan) bool { return pl.Kind == codec.Opaque && codec.StdTypes[pl.ID] != nil }
-	return m != Plain && p.kind() == codec.Interface && consistsOf(x.plan(), isOwn, false)
+	isStdOpaque := func(pl *codec.Plan) bool { return pl.Kind == codec.Opaque && codec.StdTypes[pl.ID] != nil }
+	return m != Plain && p.kind() == codec.Interface && consistsOf(content.plan(), isStdOpaque, false /* allowStructs */)
 }
 
 // isStdState reports whether a resolved part is a struct of the standard library with unexported
@@ -176,9 +180,10 @@ func (p part) isStdState() bool {
 	return codec.IsStdPackage(p.desc().Pkg) && slices.ContainsFunc(p.desc().Fields, isPrivate)
 }
 
-// isKnown reports whether every process can decode a value of a type in an interface.
-func isKnown(pl *codec.Plan) bool {
-	return consistsOf(pl, func(pl *codec.Plan) bool { return pl.ID == "error" || stdType(pl) != nil }, true)
+// isDecodableEverywhere reports whether every process can decode a value of a type in an interface.
+func isDecodableEverywhere(pl *codec.Plan) bool {
+	isStd := func(pl *codec.Plan) bool { return pl.ID == "error" || stdType(pl) != nil }
+	return consistsOf(pl, isStd, true /* allowStructs */)
 }
 
 // stdType returns the Go type of a named type that Decode finds without an engine, or nil.
@@ -187,24 +192,25 @@ func stdType(pl *codec.Plan) reflect.Type {
 }
 
 // consistsOf reports whether a type consists of predeclared types, and of named types for which
-// accept returns true. If structs is set, unnamed structs with exported fields count too.
-func consistsOf(pl *codec.Plan, accept func(*codec.Plan) bool, structs bool) bool {
+// accept returns true. If allowStructs is set, unnamed structs with exported fields count too.
+func consistsOf(pl *codec.Plan, accept func(*codec.Plan) bool, allowStructs bool) bool {
 	switch {
 	case pl == nil:
 		return true
 	case pl.Name != "":
 		return accept(pl)
 	case pl.Elem != nil:
-		return consistsOf(pl.Key, accept, structs) && consistsOf(pl.Elem, accept, structs)
+		return consistsOf(pl.Key, accept, allowStructs) && consistsOf(pl.Elem, accept, allowStructs)
 	case pl.Kind == codec.Struct:
-		return structs && !slices.ContainsFunc(pl.Fields, func(f codec.Field) bool {
-			return f.Embedded || !token.IsExported(f.Name) || !consistsOf(f.Plan, accept, structs)
+		return allowStructs && !slices.ContainsFunc(pl.Fields, func(f codec.Field) bool {
+			return f.Embedded || !token.IsExported(f.Name) || !consistsOf(f.Plan, accept, allowStructs)
 		})
 	}
-	return pl.Kind <= codec.String || pl.ID == "any"
+	return isBasicKind(pl.Kind) || pl.ID == "any"
 }
 
-// implementsInterface reports whether a part is known to fit an interface with methods.
+// implementsInterface reports whether a part is known to fit an interface with methods: the part
+// has that very type, or the interface is error and the value is an error of the standard library.
 func implementsInterface(p part, to *codec.Plan) bool {
 	if p.plan().ID == to.ID {
 		return true
@@ -228,20 +234,21 @@ func (p part) survivesJSON() bool {
 	if pl.Encoding == nil || !p.IsSpecial(p.typ) { // no method writes its JSON
 		return false
 	}
-	back := reflect.New(pl.Type)
-	if pl.Encoding.FromJSON(back.UnsafePointer(), p.json()) != nil {
+	// The type is opaque, so decode its JSON and compare the result with the original.
+	decoded := reflect.New(pl.Type)
+	if pl.Encoding.FromJSON(decoded.UnsafePointer(), p.json()) != nil {
 		return false
 	}
 	if pl.Type == reflect.TypeFor[big.Rat]() || (pl.Type == reflect.TypeFor[big.Float]() && p.mode != Exact) {
 		return true
 	}
-	encoded := []byte(p.read().Text())
-	if t, isTime := back.Interface().(*time.Time); isTime {
-		was, err := codec.ParseClock(encoded)
-		return err == nil && was.Equal(*t)
+	encoded := []byte(p.reader().Text())
+	if t, isTime := decoded.Interface().(*time.Time); isTime {
+		original, err := codec.ParseClock(encoded)
+		return err == nil && original.Equal(*t)
 	}
-	again, err := pl.Encoding.Encode(back.UnsafePointer())
-	return err == nil && bytes.Equal(again, encoded)
+	reencoded, err := pl.Encoding.Encode(decoded.UnsafePointer())
+	return err == nil && bytes.Equal(reencoded, encoded)
 }
 
 // CheckJSON returns a *codec.MismatchError if the JSON of a root would lack the value of an
@@ -258,41 +265,38 @@ func CheckJSON(unit []byte, index int) (err error) {
 func (p part) lostInJSON(seen map[identity]bool, depth int) *codec.MismatchError {
 	p = p.resolved()
 	switch {
-	case p.kind() == codec.String && !utf8.ValidString(p.read().Text()):
+	case p.kind() == codec.String && !utf8.ValidString(p.reader().Text()):
 		return &codec.MismatchError{Reason: "JSON cannot carry text that is not valid UTF-8"}
-	case p.kind() <= codec.String, p.isNil(), p.isBytes(), seen[p.identityAs(nil)]:
+	case isBasicKind(p.kind()), p.isNil(), p.isBytes(), seen[p.identityAs(nil)]:
 		return nil
 	case depth > codec.MaxJSONDepth:
 		panic(&codec.CycleError{})
 	}
 	seen[p.identityAs(nil)] = true
 	var lost *codec.MismatchError
-	check := func(s pathStep, x part) {
+	check := func(step pathStep, child part) {
 		if lost != nil {
 			return
 		}
-		lost = x.lostInJSON(seen, depth+1)
-		if lost != nil {
-			lost.Path = s.String() + lost.Path
-		}
+		lost = prependStep(step, child.lostInJSON(seen, depth+1))
 	}
 	switch p.kind() {
 	case codec.Slice, codec.Array:
 		first, n := p.span()
-		for i, x := range first.run(n) {
-			check(pathStep{index: i}, x)
+		for i, child := range first.consecutive(n) {
+			check(pathStep{index: i}, child)
 		}
 	case codec.Map:
-		for key, x := range p.entries() {
+		for key, child := range p.entries() {
 			check(pathStep{key: key}, key)
-			check(pathStep{key: key}, x)
+			check(pathStep{key: key}, child)
 		}
 	case codec.Struct:
-		for _, x := range p.named() {
-			if x.hidden && !x.value.isZero() {
-				return &codec.MismatchError{Path: pathStep{name: x.name}.String(), Reason: "JSON cannot carry an unexported field"}
+		for _, child := range p.namedParts() {
+			if child.hidden && !child.value.isZero() {
+				return &codec.MismatchError{Path: pathStep{name: child.name}.String(), Reason: "JSON cannot carry an unexported field"}
 			}
-			check(pathStep{name: x.name}, x.value)
+			check(pathStep{name: child.name}, child.value)
 		}
 	}
 	return lost
@@ -302,8 +306,8 @@ func (p part) lostInJSON(seen map[identity]bool, depth int) *codec.MismatchError
 // only in names of types, in tags, in the order of fields, and by further fields.
 func HasStructure(unit []byte, v codec.Root) (has bool) {
 	err := codec.Caught(func() {
-		p := openRoot(unit, 0, valuejson.MarshalOptions{})
-		has = p.isRoot() && p.fitsStructure(p.typ, codec.ExtendedPlanOf(v.Type, v.Value.Type()), map[typePair]bool{})
+		p := openFirstRoot(unit)
+		has = p.isOnlyRoot() && p.fitsStructure(p.typ, codec.ExtendedPlanOf(v.Type, v.Value.Type()), map[typePair]bool{})
 	})
 	return has && err == nil
 }
@@ -315,19 +319,19 @@ func (u *openUnit) fitsStructure(typ int, to *codec.Plan, seen map[typePair]bool
 		return true
 	}
 	seen[typePair{typ, to}] = true
-	p := u.part(typ, 0)
+	p := u.typeOnly(typ)
 	switch d := p.desc(); {
 	case d.Kind != to.Kind, d.Len != to.Len, d.Kind == codec.Function:
 		return false
 	case d.Kind == codec.Opaque:
-		return p.copiesTo(to)
+		return p.copiesBytewiseTo(to)
 	case d.Kind == codec.Interface:
 		return d.Text == to.ID
 	case d.Kind != codec.Struct:
 		return u.fitsStructure(d.Key, to.Key, seen) && u.fitsStructure(d.Elem, to.Elem, seen)
 	}
-	for i, target := range p.match(to).targets {
-		if target < 0 || !u.fitsStructure(p.desc().Fields[i].Type, to.Fields[target].Plan, seen) {
+	for i, target := range p.matchFields(to).targets {
+		if target == noField || !u.fitsStructure(p.desc().Fields[i].Type, to.Fields[target].Plan, seen) {
 			return false
 		}
 	}
@@ -339,7 +343,7 @@ func (u *openUnit) fitsStructure(typ int, to *codec.Plan, seen map[typePair]bool
 // further fields does not count: the method fills it.
 func SharesUnexported(unit []byte, v codec.Root) (shares bool) {
 	err := codec.Caught(func() {
-		p := openRoot(unit, 0, valuejson.MarshalOptions{})
+		p := openFirstRoot(unit)
 		shares = p.sharesUnexported(p.typ, codec.ExtendedPlanOf(v.Type, v.Value.Type()), map[typePair]bool{})
 	})
 	return shares && err == nil
@@ -350,7 +354,7 @@ func (u *openUnit) sharesUnexported(typ int, to *codec.Plan, seen map[typePair]b
 		return false
 	}
 	seen[typePair{typ, to}] = true
-	p := u.part(typ, 0)
+	p := u.typeOnly(typ)
 	switch {
 	case p.kind() == codec.Pointer:
 		return u.sharesUnexported(p.desc().Elem, to, seen)
@@ -359,14 +363,17 @@ func (u *openUnit) sharesUnexported(typ int, to *codec.Plan, seen map[typePair]b
 	case p.isList(), p.kind() == codec.Map:
 		return u.sharesUnexported(p.desc().Elem, to.Elem, seen)
 	}
-	shares, filled := false, 0
-	for i, target := range p.match(to).targets {
-		if target >= 0 {
-			f := to.Fields[target]
-			isHidden := !token.IsExported(f.Name) && !f.Embedded && f.Plan.Pkg != "sync"
-			shares = shares || isHidden || u.sharesUnexported(p.desc().Fields[i].Type, f.Plan, seen)
-			filled++
+	shares := false
+	matched := 0
+	for i, target := range p.matchFields(to).targets {
+		if target == noField {
+			continue
 		}
+		f := to.Fields[target]
+		isHidden := isPrivateField(f.Name, f.Embedded) && f.Plan.Pkg != "sync"
+		shares = shares || isHidden || u.sharesUnexported(p.desc().Fields[i].Type, f.Plan, seen)
+		matched++
 	}
-	return shares && (filled == len(to.Fields) || !valuejson.ImplementsUnmarshaler(to.Type))
+	hasFurtherFields := matched != len(to.Fields)
+	return shares && (!hasFurtherFields || !valuejson.ImplementsUnmarshaler(to.Type))
 }

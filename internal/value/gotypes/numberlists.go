@@ -21,19 +21,20 @@ func isPlainList(rt reflect.Type) bool {
 	for rt.Kind() == reflect.Array {
 		rt = rt.Elem()
 	}
-	return hasMemory && rt.Kind() <= reflect.Complex128
+	isNumberOrBool := rt.Kind() <= reflect.Complex128
+	return hasMemory && isNumberOrBool
 }
 
 // listFiller is the fast path of the function Numbers for nested slices of numbers. Floats and
 // bytes are stored as they lie in memory, so their rows need no copy.
 type listFiller struct {
-	// left is the number of stored bytes that it may still copy. They run out only if many rows
-	// share their memory. Copies of such rows could fill the machine's memory, so Numbers then uses
-	// Decode, which keeps them shared.
-	left int
+	// remaining is the number of stored bytes that fill may still copy. They run out only if many
+	// rows share their memory. Copies of such rows could fill the machine's memory, so Numbers then
+	// uses Decode, which keeps them shared.
+	remaining int
 }
 
-// fill sets a slice to a part of the same structure. It reports false if it has given up.
+// fill sets a slice to a part of the same structure. It reports false if f.remaining has run out.
 func (f *listFiller) fill(p part, to reflect.Value) bool {
 	if p.isNil() {
 		return true
@@ -42,21 +43,21 @@ func (f *listFiller) fill(p part, to reflect.Value) bool {
 	elem := to.Type().Elem()
 	isLittleEndian := binary.NativeEndian.Uint16([]byte{1, 0}) == 1
 	if n > 0 && first.desc().Fixed && isLittleEndian { // the row can share the memory of the unit
-		stored := p.Data[first.at:first.end(n)]
+		stored := p.Data[first.start:first.end(n)]
 		to.Set(reflect.SliceAt(elem, unsafe.Pointer(&stored[0]), n))
 		return true
 	}
-	f.left -= n * first.desc().MinSize
-	if f.left < 0 {
+	f.remaining -= n * first.desc().MinSize
+	if f.remaining < 0 {
 		return false
 	}
 	to.Grow(n)
 	to.SetLen(n)
 	if n > 0 && elem.Kind() != reflect.Slice {
-		decodeRun(first, n, codec.PlanOfReflect(elem), to.Index(0))
+		decodeConsecutive(first, n, codec.PlanOfReflect(elem), to.Index(0))
 		return true
 	}
-	for i, row := range first.run(n) {
+	for i, row := range first.consecutive(n) {
 		if !f.fill(row, to.Index(i)) {
 			return false
 		}

@@ -26,19 +26,22 @@ func Numbers(unit []byte, index int) (v reflect.Value, err error) {
 		reason := fmt.Sprintf("the type %s is not made of numbers or booleans", valuejson.Shorten(codec.TypeText(descs, roots[index])))
 		return v, &codec.MismatchError{Reason: reason}
 	}
+	// Refuse a damaged length before the array is allocated.
 	if rt.Kind() == reflect.Array && descs[roots[index]].MinSize > len(unit) {
 		return v, &codec.CorruptError{Reason: "an array that is longer than the data"}
 	}
 	v = reflect.New(rt).Elem()
-	if isPlainList(rt) && (&listFiller{left: len(unit)}).fill(openRoot(unit, index, valuejson.MarshalOptions{}), v) {
+	filler := listFiller{remaining: len(unit)}
+	if isPlainList(rt) && filler.fill(openRoot(unit, index, valuejson.MarshalOptions{}), v) {
 		return v, nil
 	}
 	return v, Exact.Decode(codec.Codec{}, unit, index, codec.Root{Value: v})
 }
 
-// numbersType returns the Go type for type t in Numbers, or nil.
-func numbersType(descs []codec.TypeDesc, t, depth int) reflect.Type {
-	d := &descs[t]
+// numbersType returns the Go type that Numbers uses for the type with the number typ, or nil if
+// that type is not made of numbers or bools.
+func numbersType(descs []codec.TypeDesc, typ, depth int) reflect.Type {
+	d := &descs[typ]
 	switch {
 	case d.Kind < codec.String: // a bool or a number
 		return codec.BasicTypes[d.Kind]

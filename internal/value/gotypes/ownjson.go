@@ -10,60 +10,60 @@ import (
 // ReadsJSON reports whether encoding/json would call a method to write or read a Go value. Methods
 // of the standard library do not count.
 func ReadsJSON(v any) bool {
-	o := ownJSON{types: map[reflect.Type]bool{}, seen: map[visit]bool{}}
-	return v != nil && o.value(reflect.ValueOf(v), 0)
+	s := jsonMethodSearch{holdsInterfaces: map[reflect.Type]bool{}, seen: map[visitedRef]bool{}}
+	return v != nil && s.searchValue(reflect.ValueOf(v), 0)
 }
 
-// ownJSON searches a value for types with JSON methods.
-type ownJSON struct {
-	types map[reflect.Type]bool // visited type → whether its values can hold interfaces
-	seen  map[visit]bool
+// jsonMethodSearch searches a value for types with JSON methods.
+type jsonMethodSearch struct {
+	holdsInterfaces map[reflect.Type]bool // for each visited type, whether its values can contain interfaces
+	seen            map[visitedRef]bool
 }
 
-// visit identifies a pointer, slice or map that a search has followed.
-type visit struct {
-	p   uintptr
-	typ reflect.Type
+// visitedRef identifies a pointer, slice or map that a search has followed.
+type visitedRef struct {
+	addr uintptr
+	typ  reflect.Type
 }
 
-// value reports whether v, or any value inside it, has a JSON method.
-func (o *ownJSON) value(v reflect.Value, depth int) bool {
+// searchValue reports whether v, or any value inside it, has a JSON method.
+func (s *jsonMethodSearch) searchValue(v reflect.Value, depth int) bool {
 	t := v.Type()
 	if depth > codec.DefaultMaxDepth { // too deep to tell, so assume a method
 		return true
 	}
 	// The type alone decides, unless the value can contain interfaces.
-	if own, held := o.typ(t); own || !held {
-		return own
+	if hasMethod, holdsInterface := s.searchType(t); hasMethod || !holdsInterface {
+		return hasMethod
 	}
 	switch v.Kind() {
 	case reflect.Interface:
-		return !v.IsNil() && o.value(v.Elem(), depth+1)
+		return !v.IsNil() && s.searchValue(v.Elem(), depth+1)
 	case reflect.Pointer, reflect.Map, reflect.Slice:
-		at := visit{v.Pointer(), t}
-		if v.IsNil() || o.seen[at] {
+		ref := visitedRef{addr: v.Pointer(), typ: t}
+		if v.IsNil() || s.seen[ref] {
 			return false
 		}
-		o.seen[at] = true
+		s.seen[ref] = true
 	}
 	switch v.Kind() {
 	case reflect.Pointer:
-		return o.value(v.Elem(), depth+1)
+		return s.searchValue(v.Elem(), depth+1)
 	case reflect.Slice, reflect.Array:
 		for i := range v.Len() {
-			if o.value(v.Index(i), depth+1) {
+			if s.searchValue(v.Index(i), depth+1) {
 				return true
 			}
 		}
 	case reflect.Map:
 		for it := v.MapRange(); it.Next(); {
-			if o.value(it.Key(), depth+1) || o.value(it.Value(), depth+1) {
+			if s.searchValue(it.Key(), depth+1) || s.searchValue(it.Value(), depth+1) {
 				return true
 			}
 		}
 	case reflect.Struct:
 		for i := range v.NumField() {
-			if o.value(v.Field(i), depth+1) {
+			if s.searchValue(v.Field(i), depth+1) {
 				return true
 			}
 		}
@@ -71,39 +71,39 @@ func (o *ownJSON) value(v reflect.Value, depth int) bool {
 	return false
 }
 
-// typ examines a type. own reports whether t or a type inside it has a JSON method. held reports
-// whether values of t can contain interfaces.
-func (o *ownJSON) typ(t reflect.Type) (own, held bool) {
+// searchType examines a type. hasMethod reports whether t or a type inside it has a JSON method.
+// holdsInterface reports whether values of t can contain interfaces.
+func (s *jsonMethodSearch) searchType(t reflect.Type) (hasMethod, holdsInterface bool) {
 	if pkg, _ := codec.StoredName(t); codec.IsStdPackage(pkg) {
 		return false, false
 	}
 	if t.Name() != "" && (plainjson.WritesItself(reflect.PointerTo(t)) || plainjson.ReadsItself(t)) {
 		return true, false
 	}
-	if held, known := o.types[t]; known {
-		return false, held
+	if holdsInterface, known := s.holdsInterfaces[t]; known {
+		return false, holdsInterface
 	}
-	o.types[t] = true // until its components have been visited
-	var parts []reflect.Type
+	s.holdsInterfaces[t] = true // assumed while its components, which can mention it, are searched
+	var components []reflect.Type
 	switch t.Kind() {
 	case reflect.Interface:
 		return false, true
 	case reflect.Pointer, reflect.Slice, reflect.Array:
-		parts = []reflect.Type{t.Elem()}
+		components = []reflect.Type{t.Elem()}
 	case reflect.Map:
-		parts = []reflect.Type{t.Key(), t.Elem()}
+		components = []reflect.Type{t.Key(), t.Elem()}
 	case reflect.Struct:
 		for f := range t.Fields() {
-			parts = append(parts, f.Type)
+			components = append(components, f.Type)
 		}
 	}
-	for _, p := range parts {
-		own, in := o.typ(p)
-		if own {
+	for _, component := range components {
+		hasMethod, innerHolds := s.searchType(component)
+		if hasMethod {
 			return true, false
 		}
-		held = held || in
+		holdsInterface = holdsInterface || innerHolds
 	}
-	o.types[t] = held
-	return false, held
+	s.holdsInterfaces[t] = holdsInterface
+	return false, holdsInterface
 }

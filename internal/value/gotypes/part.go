@@ -17,15 +17,20 @@ import (
 	"farm/internal/value/valuejson"
 )
 
+// This file lets the rest of the package navigate an encoded unit without decoding it. A part is a
+// cursor: a type and an offset. Its methods lead to the parts inside it. The second half of the
+// file gives the fields of structs their JSON names, and matches them with the fields of another
+// type.
+
 // openUnit is an encoded unit whose parts can be read in any order.
 type openUnit struct {
-	valuejson.Writer
-	roots   int
-	mode    Mode // decides which fields the method named returns
-	planner codec.DescPlanner
-	members map[int][]member // by type number
-	matches map[typePair]*fieldMatch
-	copies  map[typePair]bool // results of copiesTo
+	valuejson.Writer      // reads the unit, and writes the JSON of its parts
+	roots            int  // number of the roots
+	mode             Mode // decides which fields namedParts returns
+	planner          codec.DescPlanner
+	members          map[int][]member // by type number
+	matches          map[typePair]*fieldMatch
+	copies           map[typePair]bool // results of copiesBytewiseTo
 
 	places   map[typePair][]place // results of placesIn
 	versions map[typePair]bool    // results of isVersionOf
@@ -41,7 +46,7 @@ type typePair struct {
 // with a *codec.CorruptError.
 type part struct {
 	*openUnit
-	typ, at int // type number and offset
+	typ, start int // type number and offset
 }
 
 // openRoot checks a unit, and returns one of its roots.
@@ -55,11 +60,14 @@ func openRoot(data []byte, index int, opt valuejson.MarshalOptions) part {
 	return u.part(u.Objects[index].Type, u.Objects[index].Offset)
 }
 
+// openFirstRoot is openRoot for the first root, with the default options.
+func openFirstRoot(data []byte) part { return openRoot(data, 0, valuejson.MarshalOptions{}) }
+
 // jsonPart returns a part that consists of JSON.
 func jsonPart(j []byte) part {
 	// No types in interfaces, and no further objects.
 	data := append(slices.Clone(jsonPartPlan.SingleTable().Header), 0, 0)
-	return openRoot(codec.AppendString(data, string(j)), 0, valuejson.MarshalOptions{})
+	return openFirstRoot(codec.AppendString(data, string(j)))
 }
 
 var jsonPartPlan = &codec.Plan{Kind: codec.Opaque, ID: valuejson.MarshaledName, Pkg: valuejson.StdPath, Name: valuejson.MarshaledName}
@@ -77,37 +85,46 @@ func cached[K comparable, V any](m *map[K]V, key K, compute func() V) V {
 	return v
 }
 
-func (u *openUnit) part(typ, at int) part { return part{u, typ, at} }
+func (u *openUnit) part(typ, start int) part { return part{openUnit: u, typ: typ, start: start} }
+
+// typeOnly returns a part without a value, for questions about a type of the unit.
+func (u *openUnit) typeOnly(typ int) part { return part{openUnit: u, typ: typ} }
+
+// isBasicKind reports whether a kind is a bool, a number or a string.
+func isBasicKind(k codec.Kind) bool { return k <= codec.String }
 
 func (p part) exists() bool          { return p.openUnit != nil }
 func (p part) desc() *codec.TypeDesc { return &p.Descs[p.typ] }
 func (p part) kind() codec.Kind      { return p.desc().Kind }
 func (p part) plan() *codec.Plan     { return p.planner.PlanOf(p.typ) }
-func (p part) isNil() bool           { return valuejson.AcceptsNull(p.kind()) && p.read().Byte() == codec.TagNil }
-func (p part) isZero() bool          { return p.read().ReadsZero(p.typ, false) }
-func (p part) isList() bool          { return p.kind() == codec.Slice || p.kind() == codec.Array }
+func (p part) isNil() bool {
+	return valuejson.AcceptsNull(p.kind()) && p.reader().Byte() == codec.TagNil
+}
+func (p part) isZero() bool { return p.reader().ReadsZero(p.typ, false /* equal */) }
+func (p part) isList() bool { return p.kind() == codec.Slice || p.kind() == codec.Array }
 func (p part) isBytes() bool {
 	return p.kind() == codec.Slice && p.Descs[p.desc().Elem].Kind == codec.Uint8
 }
-func (p part) ref() codec.Reference { return p.read().ReadRef(p.desc()) }
+func (p part) ref() codec.Reference { return p.reader().ReadRef(p.desc()) }
 
-// isRoot reports whether the part is the only root of its unit.
-func (p part) isRoot() bool { return p.roots == 1 && p.typ == 0 && p.at == p.Objects[0].Offset }
+// isOnlyRoot reports whether the part is the only root of its unit.
+func (p part) isOnlyRoot() bool { return p.roots == 1 && p.typ == 0 && p.start == p.Objects[0].Offset }
 
-// read returns the unit's reader at the beginning of the part.
-func (p part) read() *valuejson.Writer {
-	p.Offset = p.at
+// reader returns the unit's reader at the beginning of the part. All parts of a unit share that
+// reader, so each read changes p.Offset.
+func (p part) reader() *valuejson.Writer {
+	p.Offset = p.start
 	return &p.Writer
 }
 
 // end returns the offset after n consecutive values, of which p is the first.
 func (p part) end(n int) int {
-	p.read().SkipElements(p.typ, n, 0)
+	p.reader().SkipElements(p.typ, n, 0)
 	return p.Offset
 }
 
 // json returns the JSON of the part, which is valid until the next call for the unit.
-func (p part) json() []byte { return p.read().ValueJSON(p.typ) }
+func (p part) json() []byte { return p.reader().ValueJSON(p.typ) }
 
 // jsonFor is json for a reader of a type, which can be nil. An integer without a declaration can be
 // stored as a float, whose usual JSON lacks digits. So a big.Int gets all digits, and so do the
@@ -127,7 +144,7 @@ func (p part) jsonFor(rt reflect.Type) []byte {
 // unchanged.
 func (p part) content() part {
 	if p.kind() == codec.Interface {
-		if t, ok := p.read().InterfaceType(); ok {
+		if t, ok := p.reader().InterfaceType(); ok {
 			return p.part(t, p.Offset)
 		}
 	}
@@ -137,7 +154,7 @@ func (p part) content() part {
 // hasPointee reports whether p is a pointer to a value of the unit. A pointer with codec.TagStd has
 // only the name of a variable, such as io.EOF.
 func (p part) hasPointee() bool {
-	return p.kind() == codec.Pointer && !p.isNil() && p.read().Byte() != codec.TagStd
+	return p.kind() == codec.Pointer && !p.isNil() && p.reader().Byte() != codec.TagStd
 }
 
 // pointee returns the target of a pointer for which hasPointee is true.
@@ -167,7 +184,7 @@ func (p part) resolved() part {
 // identity is equal for two references to the same value.
 type identity struct {
 	part
-	len int
+	len int         // of a slice, whose part is the first element
 	to  *codec.Plan // type that the value becomes
 }
 
@@ -176,7 +193,7 @@ func (p part) identityAs(to *codec.Plan) identity {
 	// A map is identified by its negated object number, because an empty map has the offset of the
 	// next object.
 	if p.kind() == codec.Map && !p.isNil() {
-		p.at = -p.ref().Object
+		p.start = -p.ref().Object
 	}
 	return identity{part: p, to: to}
 }
@@ -185,9 +202,10 @@ func (p part) identityAs(to *codec.Plan) identity {
 func (p part) span() (first part, n int) {
 	d := p.desc()
 	if d.Kind == codec.Array {
-		return p.part(d.Elem, p.at), d.Len
+		return p.part(d.Elem, p.start), d.Len
 	}
-	r, capacity := p.ref(), 0
+	r := p.ref()
+	capacity := 0
 	switch {
 	case r.Tag == codec.TagInterior:
 		_, capacity = p.SeekRef(r)
@@ -202,13 +220,13 @@ func (p part) span() (first part, n int) {
 	return p.part(d.Elem, p.Offset), r.Len
 }
 
-// run yields n consecutive values, such as the elements of a slice, of which p is the first. The
-// iterators of part avoid iter.Seq2, for which the compiler would repeat the methods of part's
-// embedded field in each package that imports this one.
-func (p part) run(n int) func(func(int, part) bool) {
+// consecutive yields n consecutive values, such as the elements of a slice, of which p is the
+// first. The iterators of part avoid iter.Seq2, for which the compiler would repeat the methods of
+// part's embedded field in each package that imports this one.
+func (p part) consecutive(n int) func(func(int, part) bool) {
 	return func(yield func(int, part) bool) {
 		for i := 0; i < n && yield(i, p); i++ {
-			p.at = p.end(1)
+			p.start = p.end(1)
 		}
 	}
 }
@@ -239,7 +257,7 @@ func (p part) hasNames() bool {
 
 // keyText returns the text of a map's key, or "key" if it has none.
 func (p part) keyText() string {
-	text, ok := p.read().KeyReader(p.typ)
+	text, ok := p.reader().KeyReader(p.typ)
 	if !ok {
 		return "key"
 	}
@@ -249,13 +267,13 @@ func (p part) keyText() string {
 // structFields yields the fields of a struct.
 func (p part) structFields() func(func(int, part) bool) {
 	return func(yield func(int, part) bool) {
-		at := p.at
+		offset := p.start
 		for i, f := range p.desc().Fields {
-			x := p.part(f.Type, at)
-			if !yield(i, x) {
+			field := p.part(f.Type, offset)
+			if !yield(i, field) {
 				return
 			}
-			at = x.end(1)
+			offset = field.end(1)
 		}
 	}
 }
@@ -263,52 +281,53 @@ func (p part) structFields() func(func(int, part) bool) {
 // member is a field of a struct or of its embedded structs, with the name that it has in a map.
 type member struct {
 	valuejson.Field[*codec.Plan]
-	hidden bool // JSON leaves it out, although no tag says so
+	hidden bool // JSON leaves it out although no tag says so, as with an unexported field
 }
 
 // membersOf returns the fields of a struct that JSON has, and then the hidden ones.
-func membersOf(pl *codec.Plan) (list []member) {
+func membersOf(pl *codec.Plan) (members []member) {
 	for _, f := range valuejson.Fields(pl, valuejson.PlanShape) {
-		list = append(list, member{Field: f})
+		members = append(members, member{Field: f})
 	}
-	var addHidden func(outer []*codec.Plan, path []int, prefix string)
-	// outer has the struct and the embedded structs that lead to the current one.
-	addHidden = func(outer []*codec.Plan, path []int, prefix string) {
-		for i, f := range outer[len(outer)-1].Fields {
-			if len(list) > codec.MaxTypes {
-				panic(&codec.LimitError{What: "maxTypes", Limit: codec.MaxTypes, Got: len(list)})
-			}
-			m := member{hidden: true}
-			m.Name, m.Type, m.Path = f.Name, f.Plan, append(slices.Clone(path), i)
-			inner := f.Plan
-			if inner.Kind == codec.Pointer {
-				inner = inner.Elem
-			}
-			isListed := slices.ContainsFunc(list, func(x member) bool { return slices.Equal(x.Path, m.Path) })
-			switch {
-			// These fields are in JSON already, have no data, or are excluded by their tags.
-			case isListed, f.Name == "_", inner.Pkg == "sync", reflect.StructTag(f.Tag).Get("json") == "-":
-			case f.Embedded && len(inner.Fields) > 0 && !slices.Contains(outer, inner):
-				addHidden(append(outer, inner), m.Path, prefix+f.Name+".")
-			default:
-				if slices.ContainsFunc(list, func(x member) bool { return strings.EqualFold(x.Name, m.Name) }) {
-					m.Name = prefix + f.Name // the name is taken, so use a path such as ".Base.id"
-				}
-				list = append(list, m)
-			}
+	return appendHidden(members, []*codec.Plan{pl}, nil, ".")
+}
+
+// appendHidden appends the hidden fields of the last struct in outer, which has the outermost
+// struct and the embedded structs that lead on from there. path has the indexes of these embedded
+// fields, and prefix their names, as in ".Base.".
+func appendHidden(members []member, outer []*codec.Plan, path []int, prefix string) []member {
+	for i, f := range outer[len(outer)-1].Fields {
+		if len(members) > codec.MaxTypes {
+			panic(&codec.LimitError{What: "maxTypes", Limit: codec.MaxTypes, Got: len(members)})
 		}
+		m := member{hidden: true}
+		m.Name, m.Type = f.Name, f.Plan
+		m.Path = append(slices.Clone(path), i)
+		inner := behindPointer(f.Plan)
+		isInJSON := slices.ContainsFunc(members, func(listed member) bool { return slices.Equal(listed.Path, m.Path) })
+		hasNoData := f.Name == "_" || inner.Pkg == "sync"
+		if isInJSON || hasNoData || reflect.StructTag(f.Tag).Get("json") == "-" {
+			continue
+		}
+		if f.Embedded && len(inner.Fields) > 0 && !slices.Contains(outer, inner) {
+			members = appendHidden(members, append(outer, inner), m.Path, prefix+f.Name+".")
+			continue
+		}
+		if slices.ContainsFunc(members, func(listed member) bool { return strings.EqualFold(listed.Name, m.Name) }) {
+			m.Name = prefix + f.Name // the name is taken, so use a path such as ".Base.id"
+		}
+		members = append(members, m)
 	}
-	addHidden([]*codec.Plan{pl}, nil, ".")
-	return list
+	return members
 }
 
 // findMember returns the member that receives a value, or nil. The names that JSON has also match
 // in another letter case, but hidden names do not.
-func findMember(list []member, x namedPart) *member {
-	i := slices.IndexFunc(list, func(m member) bool { return m.Name == x.name })
+func findMember(list []member, given namedPart) *member {
+	i := slices.IndexFunc(list, func(m member) bool { return m.Name == given.name })
 	if i < 0 {
 		i = slices.IndexFunc(list, func(m member) bool {
-			return !m.hidden && jsonfields.MatchKey(x.name, m.Name, m.Alias) != jsonfields.NoMatch
+			return !m.hidden && jsonfields.MatchKey(given.name, m.Name, m.Alias) != jsonfields.NoMatch
 		})
 	}
 	if i < 0 {
@@ -324,9 +343,10 @@ type namedPart struct {
 	hidden bool
 }
 
-// named returns the content of a part for which hasNames is true. It lacks the fields that their
-// tags omit. It also lacks the hidden fields if all of them are zero and the struct has others.
-func (p part) named() (list []namedPart) {
+// namedParts returns the content of a part for which hasNames is true. It lacks the fields that
+// their tags omit. It also lacks the hidden fields if all of them are zero and the struct has
+// others.
+func (p part) namedParts() (list []namedPart) {
 	if p.kind() == codec.Map {
 		for key, value := range p.entries() {
 			list = append(codec.Grow(list, 1), namedPart{name: key.keyText(), value: value})
@@ -338,32 +358,33 @@ func (p part) named() (list []namedPart) {
 	// The hidden members come last, so the first one is hidden only if all are.
 	needsHidden := len(members) > 0 && members[0].hidden
 	for _, m := range members {
-		x := p.member(m.Path)
-		if !x.exists() || x.isOmittedBy(m) {
+		field := p.member(m.Path)
+		if !field.exists() || field.isOmittedBy(m) {
 			continue
 		}
 		// In a type such as "type Day time.Time", UTC is a nil pointer in this field.
-		if m.Name == "loc" && x.isUTCZone() {
+		if m.Name == "loc" && field.isUTCZone() {
 			continue
 		}
-		if m.Quoted && !x.isNil() { // the tag has the option ",string"
-			x = jsonPart(plainjson.AppendText(nil, x.json()))
+		if m.Quoted && !field.isNil() { // the tag has the option ",string"
+			field = jsonPart(plainjson.AppendText(nil, field.json()))
 		}
-		needsHidden = needsHidden || (m.hidden && p.mode != unstated && !x.isZero())
-		list = append(list, namedPart{m.Name, x, m.hidden})
+		needsHidden = needsHidden || (m.hidden && p.mode != unstated && !field.isZero())
+		list = append(list, namedPart{name: m.Name, value: field, hidden: m.hidden})
 	}
-	return slices.DeleteFunc(list, func(x namedPart) bool { return x.hidden && !needsHidden })
+	return slices.DeleteFunc(list, func(field namedPart) bool { return field.hidden && !needsHidden })
 }
 
-// isOmittedBy reports whether the tag of a member omits its value.
+// isOmittedBy reports whether the tag of a member omits its value. The mode Exact omits only zero
+// values, so an empty slice stays different from nil.
 func (p part) isOmittedBy(m member) bool {
-	omits := (m.OmitEmpty && p.read().OmitsEmpty(p.typ)) || (m.OmitZero && p.read().OmitsZero(p.typ))
+	omits := (m.OmitEmpty && p.reader().OmitsEmpty(p.typ)) || (m.OmitZero && p.reader().OmitsZero(p.typ))
 	return omits && (p.mode != Exact || p.isZero())
 }
 
 // member returns the field with a path. It is absent behind a nil pointer.
 func (p part) member(path []int) part {
-	if !p.SeekField(p.typ, p.at, path) {
+	if !p.SeekField(p.typ, p.start, path) {
 		return part{}
 	}
 	for _, i := range path {
@@ -375,46 +396,51 @@ func (p part) member(path []int) part {
 	return p.part(p.typ, p.Offset)
 }
 
-// receivedBy returns the part without its quotes if the tag of the member asks for quotes.
-func (p part) receivedBy(m *member) part {
+// unquotedFor returns the value inside the quotes of a part if the tag of the receiving member has
+// the option ",string", and otherwise the part itself.
+func (p part) unquotedFor(m *member) part {
 	if !m.Quoted {
 		return p
 	}
-	if t := valuejson.Parse(p.json()); t.FirstByte(t.Root) == '"' && json.Valid([]byte(t.Text(t.Root))) {
-		return jsonPart([]byte(t.Text(t.Root)))
+	doc := valuejson.Parse(p.json())
+	if doc.FirstByte(doc.Root) == '"' && json.Valid([]byte(doc.Text(doc.Root))) {
+		return jsonPart([]byte(doc.Text(doc.Root)))
 	}
 	return p
 }
 
-// fieldMatch says how a struct receives a struct or map.
+// fieldMatch says how a target struct receives a struct or map.
 type fieldMatch struct {
-	members  []member // of the receiver
-	direct   bool     // the receiver has each field of a struct under the same Go name
-	targets  []int    // if direct: for each of these fields, the index of the receiver's field
-	sameTags bool     // if direct: the fields also have the same names in JSON
+	members     []member // of the target
+	sameGoNames bool     // the source is a struct, and the target has each of its fields under the same Go name
+	targets     []int    // for each field of the source, the index of the target's field with that name, or noField
+	sameTags    bool     // if sameGoNames: the fields also have the same json tags
 }
 
-// match pairs the fields of a part with the fields of the struct that receives it.
-func (p part) match(to *codec.Plan) *fieldMatch {
+// noField is the index of a field that a struct lacks, as slices.IndexFunc returns it.
+const noField = -1
+
+// matchFields pairs the fields of a part with the fields of the struct that receives it.
+func (p part) matchFields(to *codec.Plan) *fieldMatch {
 	return cached(&p.matches, typePair{p.typ, to}, func() *fieldMatch {
-		m := &fieldMatch{members: membersOf(to), direct: p.kind() == codec.Struct, sameTags: true}
+		m := &fieldMatch{members: membersOf(to), sameGoNames: p.kind() == codec.Struct, sameTags: true}
 		for _, f := range p.desc().Fields {
 			i := slices.IndexFunc(to.Fields, func(g codec.Field) bool { return g.Name == f.Name })
-			if i < 0 && p.desc().Pkg == "" { // the structs of yaegi have no names, and an X before each unexported field
+			if i == noField && p.desc().Pkg == "" { // the structs of yaegi have no names, and an X before each unexported field
 				i = slices.IndexFunc(to.Fields, func(g codec.Field) bool { return !token.IsExported(g.Name) && "X"+g.Name == f.Name })
 			}
-			m.direct = m.direct && i >= 0
-			m.sameTags = m.sameTags && i >= 0 && reflect.StructTag(f.Tag).Get("json") == reflect.StructTag(to.Fields[i].Tag).Get("json")
+			m.sameGoNames = m.sameGoNames && i != noField
+			m.sameTags = m.sameTags && i != noField && reflect.StructTag(f.Tag).Get("json") == reflect.StructTag(to.Fields[i].Tag).Get("json")
 			m.targets = append(m.targets, i)
 		}
 		return m
 	})
 }
 
-// copiesTo reports whether the part has no references, and its bytes mean the same for another
-// type. Such bytes have no numbers of types or objects, so they depend only on the kinds and on the
-// order of the fields.
-func (p part) copiesTo(to *codec.Plan) bool {
+// copiesBytewiseTo reports whether the part has no references, and its bytes mean the same for
+// another type. Such bytes have no numbers of types or objects, so they depend only on the kinds
+// and on the order of the fields.
+func (p part) copiesBytewiseTo(to *codec.Plan) bool {
 	d := p.desc()
 	switch {
 	case d.Kind != to.Kind:
@@ -422,15 +448,15 @@ func (p part) copiesTo(to *codec.Plan) bool {
 	case d.Kind == codec.Opaque, d.Pkg == valuejson.StdPath && d.Kind == codec.String, valuejson.IsNumber(to):
 		return d.Pkg == to.Pkg && d.Name == to.Name
 	case d.Kind == codec.Array:
-		return d.Len == to.Len && p.part(d.Elem, 0).copiesTo(to.Elem)
+		return d.Len == to.Len && p.typeOnly(d.Elem).copiesBytewiseTo(to.Elem)
 	case d.Kind == codec.Struct:
 		return cached(&p.copies, typePair{p.typ, to}, func() bool {
 			return slices.EqualFunc(d.Fields, to.Fields, func(f codec.FieldDesc, g codec.Field) bool {
-				return f.Name == g.Name && p.part(f.Type, 0).copiesTo(g.Plan)
+				return f.Name == g.Name && p.typeOnly(f.Type).copiesBytewiseTo(g.Plan)
 			})
 		})
 	}
-	return d.Kind <= codec.String
+	return isBasicKind(d.Kind)
 }
 
 // pathStep is a step of the path to a part: a field, the key of a map, or else an index.

@@ -35,9 +35,10 @@ func (m Mode) EncodeAndWarn(v reflect.Value, warn func(message string)) ([]byte,
 	}
 	data, err := m.Encode(v)
 	if refusal, refused := errors.AsType[*codec.UnserializableError](err); refused {
+		// Try again without the unexported fields that are no plain data.
 		var plain map[*codec.Plan]*codec.Plan
 		data, err = m.encode(v, func(pl *codec.Plan) *codec.Plan {
-			return cached(&plain, pl, func() *codec.Plan { return (&sentPlanner{onlyPlain: true}).finished(pl) })
+			return cached(&plain, pl, func() *codec.Plan { return (&sentPlanner{onlyPlain: true}).finishedPlan(pl) })
 		})
 		if err == nil {
 			warn(fmt.Sprintf("a %v is stored without its unexported fields that are no plain data, because value%s is %s", v.Type(), refusal.Path, refusal.Reason))
@@ -52,12 +53,13 @@ func (m Mode) EncodeAndWarn(v reflect.Value, warn func(message string)) ([]byte,
 	return data, nil
 }
 
-// privateSearch looks for unexported data in the parts of a value that the mode Loose sends.
+// privateSearch looks for data in guarded fields, which are the unexported fields that
+// EncodeAndWarn refuses. It visits only the parts of a value that the mode Loose sends.
 type privateSearch struct {
-	stack   []plannedValue
-	seen    map[visit]int                          // for each reference, the number of visited elements
-	suspect map[*codec.Plan]bool                   // results of isSuspect
-	fields  map[reflect.Type][]reflect.StructField // results of guardedFields
+	stack       []plannedValue
+	seen        map[visitedRef]int                     // for each reference, the number of visited elements
+	guardedMemo map[*codec.Plan]bool                   // results of mayHaveGuarded
+	fields      map[reflect.Type][]reflect.StructField // results of guardedFields
 }
 
 // plannedValue is a value with the plan that would encode it.
@@ -66,8 +68,9 @@ type plannedValue struct {
 	plan *codec.Plan
 }
 
+// check returns a *codec.MismatchError if a guarded field anywhere in a value has data.
 func (s *privateSearch) check(root reflect.Value) error {
-	s.seen = map[visit]int{}
+	s.seen = map[visitedRef]int{}
 	s.push(root, Loose.sentPlan(codec.PlanOfReflect(root.Type())))
 	for len(s.stack) > 0 {
 		v := s.stack[len(s.stack)-1]
@@ -94,7 +97,7 @@ func (s *privateSearch) guardedFields(sent *codec.Plan) []reflect.StructField {
 		for f := range sent.Type.Fields() {
 			pl := codec.PlanOfReflect(f.Type)
 			isTagged := f.Tag.Get("json") == "-" || isNeverStored(f.Tag)
-			promotes := f.Anonymous && (pl.Kind == codec.Struct || (pl.Kind == codec.Pointer && pl.Elem.Kind == codec.Struct))
+			promotes := f.Anonymous && behindPointer(pl).Kind == codec.Struct
 			isOwn := !f.IsExported() && f.Name != "_" && isOwnPackage(f.PkgPath)
 			if isOwn && !isTagged && !promotes && mayBeData(pl) {
 				list = append(list, f)
@@ -116,7 +119,7 @@ func isOwnPackage(pkg string) bool {
 	}
 	if library := libraryOf(pkg); library != nil {
 		isFarm := library == libraryOf(reflect.TypeFor[Mode]().PkgPath())
-		return library.Replace != nil && library.Replace.Version == inFolder && !isFarm
+		return library.Replace != nil && library.Replace.Version == localVersion && !isFarm
 	}
 	return !codec.IsStdPackage(pkg)
 }
@@ -129,16 +132,21 @@ func hasData(v reflect.Value) bool {
 	return !v.IsZero()
 }
 
-// push ignores the values of types without guarded fields, such as a large list of numbers.
+// push adds a value to the stack. It ignores the values of types without guarded fields, such as a
+// large list of numbers.
 func (s *privateSearch) push(v reflect.Value, sent *codec.Plan) {
-	if s.isSuspect(sent) && v.IsValid() {
+	if s.mayHaveGuarded(sent) && v.IsValid() {
 		s.stack = append(s.stack, plannedValue{v, sent})
 	}
 }
 
-// isSuspect reports whether the values of a type can have a guarded field, also in an interface.
-func (s *privateSearch) isSuspect(sent *codec.Plan) bool {
-	return sent != nil && sent.Kind > codec.String && cached(&s.suspect, sent, func() bool {
+// mayHaveGuarded reports whether the values of a type can have a guarded field, also in an
+// interface.
+func (s *privateSearch) mayHaveGuarded(sent *codec.Plan) bool {
+	if sent == nil || isBasicKind(sent.Kind) {
+		return false
+	}
+	return cached(&s.guardedMemo, sent, func() bool {
 		return slices.ContainsFunc(sent.SingleTable().Plans, func(pl *codec.Plan) bool {
 			return pl.Kind == codec.Interface || len(s.guardedFields(pl)) > 0
 		})
@@ -153,7 +161,7 @@ func (s *privateSearch) pushParts(v plannedValue) {
 		}
 	case codec.Struct:
 		for _, f := range v.plan.Fields {
-			if s.isSuspect(f.Plan) {
+			if s.mayHaveGuarded(f.Plan) {
 				s.push(v.FieldByName(f.Name), f.Plan)
 			}
 		}
@@ -173,28 +181,23 @@ func (s *privateSearch) pushParts(v plannedValue) {
 
 // isFirstVisit reports whether a pointer, slice or map leads to elements that a search has not
 // seen.
-func isFirstVisit(seen map[visit]int, v reflect.Value, length int) bool {
-	at := visit{v.Pointer(), v.Type()}
-	before := seen[at]
-	seen[at] = max(before, length)
+func isFirstVisit(seen map[visitedRef]int, v reflect.Value, length int) bool {
+	ref := visitedRef{addr: v.Pointer(), typ: v.Type()}
+	before := seen[ref]
+	seen[ref] = max(before, length)
 	return length > before
 }
 
 // hasExportedField reports whether JSON shows a field of a struct, or of the struct behind a
 // pointer.
 func hasExportedField(pl *codec.Plan) bool {
-	if pl.Kind == codec.Pointer {
-		pl = pl.Elem
-	}
+	pl = behindPointer(pl)
 	return pl.Kind == codec.Struct && slices.ContainsFunc(reflect.VisibleFields(pl.Type), reflect.StructField.IsExported)
 }
 
 // mayBeData reports whether a field is more than a lock, a function, a stream or the like.
 func mayBeData(pl *codec.Plan) bool {
-	target := pl
-	if pl.Kind == codec.Pointer {
-		target = pl.Elem
-	}
+	target := behindPointer(pl)
 	switch {
 	case target.Pkg == "sync":
 		return target.Name == "Map"
@@ -213,12 +216,12 @@ func isPlainData(pl *codec.Plan, seen map[*codec.Plan]bool) bool {
 	if pl.Kind == codec.Interface || isResource(pl) {
 		return false
 	}
-	isOther := func(f codec.Field) bool { return !isPlainData(f.Plan, seen) }
-	return isPlainData(pl.Key, seen) && isPlainData(pl.Elem, seen) && !slices.ContainsFunc(pl.Fields, isOther)
+	isNotPlain := func(f codec.Field) bool { return !isPlainData(f.Plan, seen) }
+	return isPlainData(pl.Key, seen) && isPlainData(pl.Elem, seen) && !slices.ContainsFunc(pl.Fields, isNotPlain)
 }
 
-// isOwnTime reports whether a type is declared like "type Day time.Time".
-func isOwnTime(pl *codec.Plan) bool {
+// isDefinedAsTime reports whether a type is declared like "type Day time.Time".
+func isDefinedAsTime(pl *codec.Plan) bool {
 	return pl.Kind == codec.Struct && pl.Type.ConvertibleTo(reflect.TypeFor[time.Time]())
 }
 

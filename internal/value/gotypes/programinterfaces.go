@@ -6,13 +6,14 @@ import (
 	"maps"
 	"reflect"
 	"slices"
-	"strings"
 	"sync"
 
 	"farm/internal/value/codec"
 )
 
-// This file lets the interfaces of a program hold the types of all linked packages.
+// This file lets the interfaces of a program hold the types of all linked packages. When the codec
+// encodes an interface, it calls Unbox for the plan of the content. When it decodes one, it calls
+// Named to find the Go type with a stored name.
 
 // Unbox implements codec.Engine. It accepts each storable type that a new process would find, and
 // declares it.
@@ -29,9 +30,10 @@ func (t *programTypes) Unbox(_ types.Type, v reflect.Value) (types.Type, reflect
 		return nil, v, nil
 	}
 	if !t.used[p] {
-		// Copy before the write, because other receivers share both.
+		// Copy before the write, because the receivers from Receiver.At share the map and the
+		// slice.
 		t.used, t.decls = maps.Clone(t.used), slices.Clip(t.decls)
-		t.use(p)
+		t.declareType(p)
 	}
 	return codec.CompiledType{Plan: p}, v, nil
 }
@@ -40,8 +42,8 @@ func (t *programTypes) Unbox(_ types.Type, v reflect.Value) (types.Type, reflect
 // reports whether the encoder would use the same types.
 func (t *programTypes) DeclareHeld(held []*codec.Plan) bool {
 	for _, p := range held {
-		own, _, err := t.Unbox(nil, reflect.Zero(p.Type))
-		if err != nil || codec.PlanOf(own, p.Type).ID != p.ID {
+		static, _, err := t.Unbox(nil, reflect.Zero(p.Type))
+		if err != nil || codec.PlanOf(static, p.Type).ID != p.ID {
 			return false
 		}
 	}
@@ -84,25 +86,27 @@ func (t *programTypes) clone() *programTypes {
 	}
 }
 
-// Box implements codec.Engine.
+// Box implements codec.Engine. A compiled program needs no wrapper around the value in an
+// interface.
 func (t *programTypes) Box(_ types.Type, _ reflect.Type, _ types.Type, v reflect.Value) (reflect.Value, error) {
 	return v, nil
 }
 
-// Named implements codec.Engine.
+// Named implements codec.Engine. It looks among the declared types, and then among all linked
+// types.
 func (t *programTypes) Named(pkg, name string) (types.Type, reflect.Type, error) {
 	if p := t.declared[name]; p != nil && pkg == codec.DeclaredPath {
 		return p.Static, p.Type, nil
 	}
-	switch found := t.linked()[pkg+"."+name]; {
-	case len(found) == 0:
+	switch matches := t.linked()[pkg+"."+name]; {
+	case len(matches) == 0:
 		return nil, nil, errors.New("the program has no such type")
-	case len(found) > 1:
+	case len(matches) > 1:
 		return nil, nil, errors.New("the program has several types with that name")
 	case pkg == codec.DeclaredPath:
-		return codec.CompiledType{Plan: t.planOf(found[0])}, found[0], nil
+		return codec.CompiledType{Plan: t.planOf(matches[0])}, matches[0], nil
 	default:
-		return codec.CompiledType{Plan: codec.LibraryPlan(found[0])}, found[0], nil
+		return codec.CompiledType{Plan: codec.LibraryPlan(matches[0])}, matches[0], nil
 	}
 }
 
@@ -119,7 +123,7 @@ func (t *programTypes) indexLinked() func() map[string][]reflect.Type {
 		}
 		for _, rt := range linkedTypes() {
 			pkg, name := codec.StoredName(rt)
-			if strings.Contains(name, "go.shape.") { // the compiler's stand-in for the instances of a generic type
+			if isGenericShape(name) {
 				continue
 			}
 			if pkg != codec.DeclaredPath {

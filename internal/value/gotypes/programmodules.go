@@ -18,22 +18,22 @@ var linkedModules = sync.OnceValue(func() []*debug.Module {
 	return append([]*debug.Module{&build.Main}, build.Deps...)
 })
 
-// inFolder is the version of a module whose source is in a local folder.
-const inFolder = "(devel)"
+// localVersion is the version of a module whose source is in a local folder.
+const localVersion = "(devel)"
 
 // libraryOf returns the module of a package. It returns nil for the user's modules and for the
 // standard library.
-func libraryOf(pkg string) (found *debug.Module) {
+func libraryOf(pkg string) (module *debug.Module) {
 	for _, m := range linkedModules() {
-		isCloser := found == nil || len(m.Path) > len(found.Path)
-		if isCloser && strings.HasPrefix(pkg+"/", m.Path+"/") {
-			found = m
+		isLonger := module == nil || len(m.Path) > len(module.Path)
+		if isLonger && strings.HasPrefix(pkg+"/", m.Path+"/") {
+			module = m
 		}
 	}
-	if found == nil || found == linkedModules()[0] || found.Version == inFolder {
+	if module == nil || module == linkedModules()[0] || module.Version == localVersion {
 		return nil
 	}
-	return found
+	return module
 }
 
 func isUsersPackage(pkg string) bool { return !codec.IsStdPackage(pkg) && libraryOf(pkg) == nil }

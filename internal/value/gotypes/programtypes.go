@@ -12,30 +12,33 @@ import (
 	"farm/internal/value/schema"
 )
 
+// This file has two stages. planOf builds the plan of a Go type, and chooses its name in the
+// namespace. declareType then collects the Go source with which the namespace declares that type.
+
 // programTypes plans the types of a compiled program as a namespace declares them, so that the
 // program and cells write the same bytes. Each named type that cells cannot import becomes a type
 // of the namespace. It is the Engine of a Receiver.
 type programTypes struct {
-	importable []string // packages of cells
-	reserved   []string // names of the variables
-	// instances of generic types, such as Series_Point, that are stored under a cell's name for
-	// them, such as Series[main.Point].
-	instances  []string
-	plans      map[reflect.Type]*codec.Plan
-	unfinished map[*codec.Plan]*codec.Plan // the plans that the current call of planOf has built
-	declared   map[string]*codec.Plan      // by their names in the namespace
-	used       map[*codec.Plan]bool        // the types that the namespace must declare
-	decls      []schema.Decl               // of the used types
-	globals    globals                     // pointers that are refused
-	shared     globals                     // pointers that get a warning
+	importable []string // the packages that cells can import
+	reserved   []string // names of the variables, which no type may take
+	// instances has the names of instances of generic types, such as Series_Point, whose values are
+	// stored under the name that a cell uses, such as Series[main.Point].
+	instances      []string
+	plans          map[reflect.Type]*codec.Plan
+	unfinished     map[*codec.Plan]*codec.Plan // the plans that the current call of planOf has built
+	declared       map[string]*codec.Plan      // by their names in the namespace
+	used           map[*codec.Plan]bool        // the types that the namespace must declare
+	decls          []schema.Decl               // of the used types
+	refusedGlobals globalNames                 // pointers that are refused
+	watchedGlobals globalNames                 // pointers that get a warning
 
-	receiver reflect.Type                     // the receiver's struct while it is being planned, and otherwise nil
-	onlyCopy bool                             // plan every type by its fields, as a trial for canCopy
-	started  bool                             // the receiver is planned, so further types come from values in interfaces
-	atStart  *programTypes                    // the types that every process knows
-	linked   func() map[string][]reflect.Type // the types of the executable by their ids
-	held     map[reflect.Type]*codec.Plan     // results of planOfHeld
-	warnings map[string]bool                  // by their texts; true until TakeWarnings has returned them
+	receiver     reflect.Type                     // the receiver's struct while it is being planned, and otherwise nil
+	onlyByFields bool                             // plan every type by its fields, as a trial for canStoreByFields
+	started      bool                             // the receiver is planned, so further types come from values in interfaces
+	atStart      *programTypes                    // the types that every process knows
+	linked       func() map[string][]reflect.Type // the types of the executable by their ids
+	held         map[reflect.Type]*codec.Plan     // results of planOfHeld
+	warnings     map[string]bool                  // by their texts; true until TakeWarnings has returned them
 }
 
 var _ codec.ProgramEngine = (*programTypes)(nil)
@@ -43,7 +46,7 @@ var _ codec.ProgramEngine = (*programTypes)(nil)
 func newProgramTypes(importable, reserved []string) *programTypes {
 	t := &programTypes{
 		importable: importable, reserved: reserved, plans: map[reflect.Type]*codec.Plan{}, declared: map[string]*codec.Plan{}, used: map[*codec.Plan]bool{},
-		globals: globals{}, shared: globals{}, held: map[reflect.Type]*codec.Plan{}, warnings: map[string]bool{},
+		refusedGlobals: globalNames{}, watchedGlobals: globalNames{}, held: map[reflect.Type]*codec.Plan{}, warnings: map[string]bool{},
 	}
 	t.linked = t.indexLinked()
 	return t
@@ -75,21 +78,14 @@ func (t *programTypes) build(rt reflect.Type) *codec.Plan {
 		return codec.LibraryPlan(rt)
 	}
 	p := &codec.Plan{Type: rt, Kind: codec.ReflectKinds[rt.Kind()]}
-	p.Static, t.unfinished[p] = codec.CompiledType{Plan: p}, p
-	if pkg != "" {
-		p.Pkg, p.Name = codec.DeclaredPath, t.nameOf(rt)
-		if t.needsChecksum(p.Name) {
-			p.Name = withChecksum(p.Name, codec.StoredID(rt))
-		}
-		if slices.Contains(t.instances, p.Name) {
-			t.declared[p.Name] = p // also under this name, so that no further type takes it
-			p.Name = name
-		}
-		p.ID = codec.DeclaredPath + "." + p.Name
+	p.Static = codec.CompiledType{Plan: p}
+	t.unfinished[p] = p
+	if pkg != "" { // the type has a name
+		t.setName(p, name)
 		t.plans[rt] = p // its components can mention it
 	}
-	if !t.onlyCopy && rt != t.receiver {
-		p.Encoding = selfEncoding(rt, func() bool { return !t.canCopy(rt) })
+	if !t.onlyByFields && rt != t.receiver {
+		p.Encoding = selfEncoding(rt, func() bool { return !t.canStoreByFields(rt) })
 	}
 	if p.Encoding != nil {
 		p.Kind = codec.String // a type that stores itself is a string in the namespace
@@ -110,6 +106,20 @@ func (t *programTypes) build(rt reflect.Type) *codec.Plan {
 	return p
 }
 
+// setName gives the plan of a named type its name in the namespace. goName is the name of the type
+// without its package.
+func (t *programTypes) setName(p *codec.Plan, goName string) {
+	p.Pkg, p.Name = codec.DeclaredPath, t.nameOf(p.Type)
+	if t.needsChecksum(p.Name) {
+		p.Name = withChecksum(p.Name, codec.StoredID(p.Type))
+	}
+	if slices.Contains(t.instances, p.Name) {
+		t.declared[p.Name] = p // also under this name, so that no further type takes it
+		p.Name = goName
+	}
+	p.ID = codec.DeclaredPath + "." + p.Name
+}
+
 // needsChecksum reports whether a name would be ambiguous. All processes plan the receiver in the
 // same order, so there the first type keeps the name. But processes meet the types in interfaces in
 // any order, so each of these gets a checksum if the executable has a second type with its name.
@@ -120,10 +130,10 @@ func (t *programTypes) needsChecksum(name string) bool {
 	return t.receiver != nil && t.declared[name] != nil
 }
 
-// canCopy reports whether a type can be stored field by field, down to the last level.
-func (t *programTypes) canCopy(rt reflect.Type) bool {
+// canStoreByFields reports whether a type can be stored field by field, down to the last level.
+func (t *programTypes) canStoreByFields(rt reflect.Type) bool {
 	trial := newProgramTypes(t.importable, t.reserved)
-	trial.onlyCopy = true
+	trial.onlyByFields = true
 	_, reason := findUnstorable(trial.planOf(rt), map[*codec.Plan]bool{})
 	return reason == ""
 }
@@ -136,8 +146,8 @@ func isAtomicPointer(rt reflect.Type) bool {
 // keptFields returns the stored fields of a struct.
 func keptFields(rt reflect.Type) []reflect.StructField {
 	fields := slices.DeleteFunc(codec.StoredFields(rt), isLeftOut)
-	// The blank first field of an atomic.Pointer[T] has the type [0]*T, and so reveals the true
-	// type of its unsafe.Pointer.
+	// The only stored field of an atomic.Pointer[T] is an unsafe.Pointer. Its true type is *T,
+	// which the blank first field reveals, because that has the type [0]*T.
 	if isAtomicPointer(rt) {
 		fields[0].Type = rt.Field(0).Type.Elem()
 	}
@@ -190,13 +200,14 @@ func (t *programTypes) buildComponents(p *codec.Plan) {
 		p.Key, p.Elem = t.build(p.Type.Key()), t.build(p.Type.Elem())
 	case codec.Struct:
 		for _, f := range keptFields(p.Type) {
-			own := t.build(f.Type)
-			named := own
-			if own.Name == "" && own.Kind == codec.Pointer {
-				named = own.Elem
+			fieldPlan := t.build(f.Type)
+			named := fieldPlan
+			if fieldPlan.Name == "" && fieldPlan.Kind == codec.Pointer {
+				named = fieldPlan.Elem
 			}
-			embedded := f.Anonymous && named.Name == f.Name // unless its type has got another name
-			p.Fields = append(p.Fields, codec.Field{Name: f.Name, Tag: string(f.Tag), Embedded: embedded, Offset: f.Offset, Plan: own})
+			// A field stays embedded unless its type has got another name.
+			embedded := f.Anonymous && named.Name == f.Name
+			p.Fields = append(p.Fields, codec.Field{Name: f.Name, Tag: string(f.Tag), Embedded: embedded, Offset: f.Offset, Plan: fieldPlan})
 		}
 	}
 }
@@ -229,17 +240,17 @@ func findUnstorable(p *codec.Plan, seen map[*codec.Plan]bool) (path, reason stri
 	return findUnstorable(p.Elem, seen)
 }
 
-// use returns the source of a storable type, and adds the declarations that it needs.
-func (t *programTypes) use(p *codec.Plan) string {
+// declareType returns the source of a storable type, and adds the declarations that it needs.
+func (t *programTypes) declareType(p *codec.Plan) string {
 	isNew := !t.used[p]
 	t.used[p] = true
 	switch {
 	case p.Name == "":
-		return t.underlying(p)
+		return t.underlyingSource(p)
 	case p.Pkg != "" && p.Pkg != codec.DeclaredPath:
 		return schema.Imported(p.Pkg, p.Name)
 	case p.Pkg == codec.DeclaredPath && isNew:
-		source := t.underlying(p)
+		source := t.underlyingSource(p)
 		t.decls = append(t.decls, schema.Decl{Name: t.declaredName(p), Type: source})
 	}
 	return t.declaredName(p)
@@ -256,22 +267,22 @@ func (t *programTypes) declaredName(p *codec.Plan) string {
 	return p.Name
 }
 
-// underlying is like use for the underlying type. An interface loses its methods, because cells may
-// not have their code.
-func (t *programTypes) underlying(p *codec.Plan) string {
+// underlyingSource is like declareType for the underlying type. An interface loses its methods,
+// because cells may not have their code.
+func (t *programTypes) underlyingSource(p *codec.Plan) string {
 	switch p.Kind {
 	case codec.Pointer:
-		return "*" + t.use(p.Elem)
+		return "*" + t.declareType(p.Elem)
 	case codec.Slice:
-		return "[]" + t.use(p.Elem)
+		return "[]" + t.declareType(p.Elem)
 	case codec.Array:
-		return "[" + strconv.Itoa(p.Len) + "]" + t.use(p.Elem)
+		return "[" + strconv.Itoa(p.Len) + "]" + t.declareType(p.Elem)
 	case codec.Map:
-		return "map[" + t.use(p.Key) + "]" + t.use(p.Elem)
+		return "map[" + t.declareType(p.Key) + "]" + t.declareType(p.Elem)
 	case codec.Struct:
 		var text codec.StructID
 		for _, f := range p.Fields {
-			text.AddField(f.Name, f.Tag, f.Embedded, t.use(f.Plan))
+			text.AddField(f.Name, f.Tag, f.Embedded, t.declareType(f.Plan))
 		}
 		return text.String()
 	case codec.Interface:

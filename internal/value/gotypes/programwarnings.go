@@ -5,12 +5,12 @@ import (
 	"slices"
 )
 
-// TakeWarnings returns the new suspicions that a stored value could behave differently in another
+// TakeWarnings returns the new warnings that a stored value could behave differently in another
 // process. It returns each text once.
 func (r *Receiver) TakeWarnings() (texts []string) {
 	r.checkSharing()
 	for _, text := range slices.Sorted(maps.Keys(r.types.warnings)) {
-		if r.types.warnings[text] {
+		if isNew := r.types.warnings[text]; isNew {
 			texts = append(texts, text)
 			r.types.warnings[text] = false
 		}
@@ -21,7 +21,7 @@ func (r *Receiver) TakeWarnings() (texts []string) {
 // maxWarnings limits the warnings of a process.
 const maxWarnings = 20
 
-// Warn implements codec.ProgramEngine.
+// Warn implements codec.ProgramEngine. It keeps a new text for TakeWarnings.
 func (t *programTypes) Warn(text string) {
 	if _, known := t.warnings[text]; !known && len(t.warnings) < maxWarnings {
 		t.warnings[text] = true

@@ -11,7 +11,6 @@ import (
 	"farm/internal/value/codec"
 	"farm/internal/value/schema"
 	"farm/internal/value/track"
-	"farm/internal/value/valuejson"
 )
 
 // Receiver is a struct of a compiled program whose fields are variables of a namespace. It serves
@@ -29,8 +28,9 @@ type Receiver struct {
 }
 
 // NewReceiver returns a zero struct. The types in the list others get their names in the namespace
-// before any further type of the executable with the same name. importable lists the packages of
-// cells. The error is an *codec.UnserializableError for a field whose type no namespace can keep.
+// before any further type of the executable with the same name. importable lists the packages that
+// cells can import. The error is an *codec.UnserializableError for a field whose type no namespace
+// can keep.
 func NewReceiver(rt reflect.Type, others []reflect.Type, importable []string, lim codec.Limits) (*Receiver, error) {
 	return newReceiver(rt, others, newProgramTypes(importable, nil), lim)
 }
@@ -44,23 +44,27 @@ func (r *Receiver) WithInstances(names []string) (*Receiver, error) {
 	return newReceiver(r.plan.Type, r.others, t, r.Codec.Limits)
 }
 
+// newReceiver plans the struct and the other types with t, which must be new, and makes a root of
+// each stored field.
 func newReceiver(rt reflect.Type, others []reflect.Type, t *programTypes, lim codec.Limits) (*Receiver, error) {
 	kept := keptFields(rt)
 	for _, f := range kept {
 		t.reserved = append(t.reserved, f.Name)
 	}
 	t.receiver = rt
-	r := &Receiver{Pointer: reflect.New(rt), Codec: codec.Codec{Limits: lim, Engine: t}, plan: t.planOf(rt), types: t, others: others}
+	plan := t.planOf(rt)
 	t.receiver = nil
+	r := &Receiver{Pointer: reflect.New(rt), Codec: codec.Codec{Limits: lim, Engine: t}, plan: plan, types: t, others: others}
 	if path, reason := findUnstorable(r.plan, map[*codec.Plan]bool{}); reason != "" {
 		return nil, &codec.UnserializableError{Variable: strings.TrimPrefix(path, "."), Reason: reason}
 	}
 	for _, other := range others {
 		t.planOf(other)
 	}
+	// Every process of the program knows the types up to here, and has given them the same names.
 	t.started = true
 	t.atStart = t.clone()
-	t.use(r.plan)
+	t.declareType(r.plan)
 	for i, f := range r.plan.Fields {
 		v := settable(r.Pointer.Elem().FieldByIndex(kept[i].Index))
 		r.Roots = append(r.Roots, codec.Root{Name: f.Name, Type: codec.CompiledType{Plan: f.Plan}, Value: v})
@@ -83,6 +87,7 @@ func (r *Receiver) At(pointer reflect.Value) *Receiver {
 	types := *r.types
 	other := &Receiver{Pointer: pointer, Roots: slices.Clone(r.Roots), Codec: r.Codec, plan: r.plan, types: &types, schema: r.schema, others: r.others}
 	other.Codec.Engine = other.types
+	// Each root lies at the same offset in the other struct.
 	for i, root := range r.Roots {
 		offset := root.Value.UnsafeAddr() - r.Pointer.Pointer()
 		other.Roots[i].Value = reflect.NewAt(root.Value.Type(), unsafe.Add(other.Pointer.UnsafePointer(), offset)).Elem()
@@ -100,28 +105,28 @@ func (r *Receiver) Schema() schema.Receiver {
 }
 
 func (r *Receiver) declarations() schema.Receiver {
-	s := schema.Receiver{Name: r.plan.Name, Types: r.types.decls, Instances: r.schema.Instances}
+	declared := schema.Receiver{Name: r.plan.Name, Types: r.types.decls, Instances: r.schema.Instances}
 	for _, f := range r.plan.Fields {
-		s.Fields = append(s.Fields, schema.Decl{Name: f.Name, Type: r.types.use(f.Plan)})
+		declared.Fields = append(declared.Fields, schema.Decl{Name: f.Name, Type: r.types.declareType(f.Plan)})
 	}
 	for f := range r.plan.Type.Fields() {
 		if isNeverStored(f.Tag) {
-			s.Discards = append(s.Discards, f.Name)
+			declared.Discards = append(declared.Discards, f.Name)
 		}
 	}
-	s.Interfaces = r.findInterfaces()
-	for _, d := range s.Types {
-		p := r.types.declared[d.Name]
+	declared.Interfaces = r.findInterfaces()
+	for _, decl := range declared.Types {
+		p := r.types.declared[decl.Name]
 		if !hasOwnJSON(p) {
 			continue
 		}
-		s.OwnJSON = append(s.OwnJSON, d.Name)
+		declared.OwnJSON = append(declared.OwnJSON, decl.Name)
 		if !codec.StoresItself(p) && isSettable(p.Type) {
 			// A second mark lets JSON set the values of this type.
-			s.OwnJSON = append(s.OwnJSON, d.Name+settableSuffix)
+			declared.OwnJSON = append(declared.OwnJSON, decl.Name+settableSuffix)
 		}
 	}
-	return s
+	return declared
 }
 
 // Decode sets the fields of a unit. Their types can be other versions of the stored types. If adopt
@@ -156,12 +161,14 @@ func (r *Receiver) Decode(u codec.Unit, adopt bool) (err error) {
 // the error of the decoder explains the difference better. It panics with the errors of Convert.
 func (r *Receiver) convert(unit []byte, roots []codec.Root, adopt bool) ([]byte, error) {
 	if len(roots) == 1 && !discardsField(r.plan, roots[0].Name) {
-		stored, to := openRoot(unit, 0, valuejson.MarshalOptions{}), codec.PlanOf(roots[0].Type, nil)
-		// All fields of a renamed receiver are adopted, and only evolve knows the types in their
-		// interfaces.
+		stored, to := openFirstRoot(unit), codec.PlanOf(roots[0].Type, nil)
+		// Prefer evolve, because only it finds the program's types in interfaces. This matters
+		// after a receiver has been renamed, when all its fields are adopted.
 		if adopt && stored.isVersionOf(to) {
 			var evolved []byte
-			_ = codec.Caught(func() { evolved, _ = r.evolve(unit, roots) }) // the conversion below accepts more, or has the error
+			// After an error, the conversion below may still succeed, and otherwise reports the
+			// error.
+			_ = codec.Caught(func() { evolved, _ = r.evolve(unit, roots) })
 			if evolved != nil {
 				return evolved, nil
 			}

@@ -8,7 +8,9 @@ import (
 	"farm/internal/value/schema"
 )
 
-// This file describes the types of a receiver that a namespace may have declared with methods.
+// A cell may already have declared an interface or a generic type of the program, with its methods.
+// The namespace keeps such a declaration if the program's values fit it. This file describes these
+// types of a receiver for that decision.
 
 // findInstances returns the instances of the program's own generic types among the declared types.
 func (r *Receiver) findInstances() (list []schema.Instance) {
@@ -16,7 +18,8 @@ func (r *Receiver) findInstances() (list []schema.Instance) {
 		p := r.types.declared[d.Name]
 		pkg, name := codec.StoredName(p.Type)
 		isInstance := pkg == codec.DeclaredPath && strings.Contains(name, "[")
-		// Cells spell a type argument such as struct {} in another way.
+		// A space or a parenthesis belongs to a type argument such as struct {}, which cells spell
+		// in another way.
 		isPlain := !strings.ContainsAny(name, " (") && p.Kind != codec.Interface && !hasOwnJSON(p)
 		if isInstance && isPlain {
 			list = append(list, schema.Instance{Name: d.Name, Stored: name})
@@ -32,11 +35,11 @@ func (r *Receiver) findInterfaces() (list []schema.Interface) {
 		if rt.Kind() != reflect.Interface || rt.NumMethod() == 0 {
 			continue
 		}
-		x := schema.Interface{Name: d.Name, Holds: r.findImplementations(rt)}
+		iface := schema.Interface{Name: d.Name, Holds: r.findImplementations(rt)}
 		for i := range rt.NumMethod() {
-			x.Methods = append(x.Methods, rt.Method(i).Name)
+			iface.Methods = append(iface.Methods, rt.Method(i).Name)
 		}
-		list = append(list, x)
+		list = append(list, iface)
 	}
 	return list
 }
@@ -46,7 +49,8 @@ func (r *Receiver) findInterfaces() (list []schema.Interface) {
 func (r *Receiver) findImplementations(iface reflect.Type) (names []string) {
 	for _, d := range r.types.decls {
 		switch p := r.types.declared[d.Name]; {
-		case p == r.plan, p.Kind == codec.Interface: // the receiver and other interfaces are not listed
+		case p == r.plan, p.Kind == codec.Interface:
+			continue // the receiver and other interfaces are not listed
 		case p.Type.Implements(iface):
 			names = append(names, d.Name)
 		case reflect.PointerTo(p.Type).Implements(iface):

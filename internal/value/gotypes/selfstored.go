@@ -54,18 +54,18 @@ func selfEncoding(rt reflect.Type, fieldsFail func() bool) *codec.Encoding {
 // hasOwnBinaryMethods reports whether a type has MarshalBinary and UnmarshalBinary. Methods that
 // could come from an embedded field do not count, because they would lose the other fields.
 func hasOwnBinaryMethods(rt reflect.Type) bool {
-	has := func(t, methods reflect.Type) bool {
-		return t.Implements(methods) || reflect.PointerTo(t).Implements(methods)
+	implements := func(t, iface reflect.Type) bool {
+		return t.Implements(iface) || reflect.PointerTo(t).Implements(iface)
 	}
 	marshaler, unmarshaler := reflect.TypeFor[encoding.BinaryMarshaler](), reflect.TypeFor[encoding.BinaryUnmarshaler]()
 	if rt.Name() == "" || rt.Kind() == reflect.Interface {
 		return false
 	}
-	if !has(rt, marshaler) || !has(rt, unmarshaler) {
+	if !implements(rt, marshaler) || !implements(rt, unmarshaler) {
 		return false
 	}
 	lendsMethod := func(f reflect.StructField) bool {
-		return f.Anonymous && (has(f.Type, marshaler) || has(f.Type, unmarshaler))
+		return f.Anonymous && (implements(f.Type, marshaler) || implements(f.Type, unmarshaler))
 	}
 	return rt.Kind() != reflect.Struct || !slices.ContainsFunc(codec.StoredFields(rt), lendsMethod)
 }
@@ -101,7 +101,7 @@ func (f selfFormat) encode(pointer reflect.Value) (text []byte, err error) {
 	if err := f.decode(loaded, text); err != nil {
 		return nil, fmt.Errorf("it does not read its own bytes: %w", err)
 	}
-	if codec.IsMessage(rt) || asksForBinary(rt) {
+	if codec.IsMessage(rt) || asksForBinary(rt) { // the format is meant for storage
 		return text, nil
 	}
 	if name := lostField(pointer.Elem(), loaded.Elem()); name != "" { // the method may have been written for another purpose
@@ -140,7 +140,7 @@ func recoverMethod(err *error) {
 	}
 }
 
-// protobufFormat is the wire format.
+// protobufFormat stores a protobuf message in the wire format.
 var protobufFormat = selfFormat{
 	prefix: "protobuf:",
 	marshal: func(pointer reflect.Value) ([]byte, error) {
@@ -157,12 +157,12 @@ func (s *sentPlanner) selfStoredPlan(from *codec.Plan) *codec.Plan {
 	if !s.exact || codec.IsLibrary(from.Pkg) {
 		return nil
 	}
-	o := selfEncoding(from.Type, func() bool { return s.isUndeclarable(from, map[*codec.Plan]bool{}) })
-	if o == nil {
+	selfEnc := selfEncoding(from.Type, func() bool { return s.isUndeclarable(from, map[*codec.Plan]bool{}) })
+	if selfEnc == nil {
 		return nil
 	}
 	// bypassedPrefix makes the namespace mark the type with InGoForm.
-	pl := &codec.Plan{Kind: codec.String, ID: from.ID, Pkg: bypassedPrefix + from.Pkg, Name: from.Name, Type: from.Type, Encoding: o}
+	pl := &codec.Plan{Kind: codec.String, ID: from.ID, Pkg: bypassedPrefix + from.Pkg, Name: from.Name, Type: from.Type, Encoding: selfEnc}
 	if s.byFields != nil && storesItselfUnasked(pl) && s.byFields(from) {
 		return nil
 	}
@@ -181,8 +181,7 @@ func (s *sentPlanner) isUndeclarable(pl *codec.Plan, seen map[*codec.Plan]bool) 
 		return true
 	case codec.IsLibrary(pl.Pkg), pl.ID == "any", pl.ID == "error":
 		return false
-	// The kinds after Interface are functions, channels, and opaque and refused types.
-	case pl.Kind >= codec.Interface, pl.Kind == codec.UnsafePointer:
+	case isUndeclarableKind(pl.Kind):
 		return true
 	}
 	fails := func(f codec.Field) bool { return !s.leavesOut(f) && s.isUndeclarable(f.Plan, seen) }

@@ -8,6 +8,9 @@ import (
 	"farm/internal/value/codec"
 )
 
+// This file chooses whether a type in an argument or a result travels by its MarshalBinary or by
+// its fields.
+//
 // A MarshalBinary without the tag `farm:"binary"` may have been written for another purpose, such
 // as a cache, and may lack fields. A variable needs one form for all values of its type. An
 // argument or a result does not, so it uses such a method only if its fields cannot travel.
@@ -27,18 +30,18 @@ func lostField(before, after reflect.Value) string {
 	if before.Kind() != reflect.Struct || !isUsersPackage(definingPackage(before.Type())) {
 		return ""
 	}
-	for f, was := range before.Fields() {
-		is := after.Field(f.Index[0])
-		isCode := was.Kind() == reflect.Func || was.Kind() == reflect.Chan
-		isLock := f.Type.PkgPath() == "sync" || (was.Kind() == reflect.Pointer && f.Type.Elem().PkgPath() == "sync")
-		if isLeftOut(f) || isCode || isLock || !isFilled(was) {
+	for f, fieldBefore := range before.Fields() {
+		fieldAfter := after.Field(f.Index[0])
+		isCode := fieldBefore.Kind() == reflect.Func || fieldBefore.Kind() == reflect.Chan
+		isLock := f.Type.PkgPath() == "sync" || (fieldBefore.Kind() == reflect.Pointer && f.Type.Elem().PkgPath() == "sync")
+		if isLeftOut(f) || isCode || isLock || !hasData(fieldBefore) {
 			continue
 		}
-		if was.Kind() == reflect.Struct && isUsersPackage(definingPackage(f.Type)) {
-			if inner := lostField(was, is); inner != "" {
+		if fieldBefore.Kind() == reflect.Struct && isUsersPackage(definingPackage(f.Type)) {
+			if inner := lostField(fieldBefore, fieldAfter); inner != "" {
 				return f.Name + "." + inner
 			}
-		} else if !isFilled(is) {
+		} else if !hasData(fieldAfter) {
 			return f.Name
 		}
 	}
@@ -48,7 +51,7 @@ func lostField(before, after reflect.Value) string {
 // planByFields is like Exact.sentPlan, but a type with an untagged MarshalBinary travels by its
 // fields if isChosen returns true for it.
 func planByFields(pl *codec.Plan, isChosen func(*codec.Plan) bool) *codec.Plan {
-	return (&sentPlanner{exact: true, byFields: isChosen}).finished(pl)
+	return (&sentPlanner{exact: true, byFields: isChosen}).finishedPlan(pl)
 }
 
 // encodeByFields is Encode for the mode Exact.
@@ -69,15 +72,15 @@ func encodeByFields(v reflect.Value) ([]byte, error) {
 	byMethods, refusal := Exact.encode(v, Exact.sentPlan)
 	arrived := reflect.New(v.Type()).Elem()
 	isReadable := refusal == nil && Exact.Decode(codec.Codec{}, byMethods, 0, codec.Root{Value: arrived}) == nil
-	search := lossSearch{chosen: chosen, seen: map[visit]bool{}}
+	search := lossSearch{chosen: chosen, seen: map[visitedRef]bool{}}
 	if isReadable && !search.losesField(sent, v, arrived) {
 		return byMethods, nil
 	}
 	return data, nil
 }
 
-// encodeMostByFields uses the fields of each type whose values allow that. It also returns those
-// types.
+// encodeMostByFields encodes a value so that as many types as possible travel by their fields
+// instead of an untagged MarshalBinary. chosen has the types that do.
 func encodeMostByFields(v reflect.Value) (data []byte, chosen []reflect.Type, err error) {
 	encode := func(isChosen func(*codec.Plan) bool) ([]byte, error) {
 		var sent map[*codec.Plan]*codec.Plan
@@ -85,6 +88,7 @@ func encodeMostByFields(v reflect.Value) (data []byte, chosen []reflect.Type, er
 			return cached(&sent, pl, func() *codec.Plan { return planByFields(pl, isChosen) })
 		})
 	}
+	// First try the fields of all types, and collect the types that have the choice.
 	var candidates []reflect.Type // the outer ones first
 	data, err = encode(func(pl *codec.Plan) bool {
 		if !slices.Contains(candidates, pl.Type) {
@@ -95,6 +99,7 @@ func encodeMostByFields(v reflect.Value) (data []byte, chosen []reflect.Type, er
 	if _, refused := errors.AsType[*codec.UnserializableError](err); !refused {
 		return data, candidates, err
 	}
+	// Some fields cannot be stored, so start again from the methods of all types.
 	data, err = Exact.encode(v, Exact.sentPlan)
 	if len(candidates) == 1 { // the only candidate has just failed
 		return data, nil, err
@@ -103,7 +108,8 @@ func encodeMostByFields(v reflect.Value) (data []byte, chosen []reflect.Type, er
 	for _, rt := range candidates {
 		better, refusal := encode(func(pl *codec.Plan) bool { return pl.Type == rt || slices.Contains(chosen, pl.Type) })
 		if refusal == nil {
-			data, chosen, err = better, append(chosen, rt), nil
+			data, err = better, nil
+			chosen = append(chosen, rt)
 		}
 	}
 	return data, chosen, err
@@ -112,7 +118,7 @@ func encodeMostByFields(v reflect.Value) (data []byte, chosen []reflect.Type, er
 // lossSearch compares a value with what its MarshalBinary methods deliver.
 type lossSearch struct {
 	chosen []reflect.Type // could travel by their fields instead
-	seen   map[visit]bool
+	seen   map[visitedRef]bool
 }
 
 // losesField reports whether a filled field arrives as zero. Other differences are no proof of a
@@ -125,11 +131,11 @@ func (s lossSearch) losesField(pl *codec.Plan, sent, arrived reflect.Value) bool
 	case codec.Struct:
 		return !codec.IsLibrary(pl.Pkg) && s.losesFieldOfStruct(pl, sent, arrived)
 	case codec.Pointer, codec.Slice, codec.Map:
-		at := visit{sent.Pointer(), pl.Type}
-		if sent.IsNil() || s.seen[at] {
+		ref := visitedRef{addr: sent.Pointer(), typ: pl.Type}
+		if sent.IsNil() || s.seen[ref] {
 			return false
 		}
-		s.seen[at] = true
+		s.seen[ref] = true
 	}
 	switch pl.Kind {
 	case codec.Pointer:
@@ -153,37 +159,31 @@ func (s lossSearch) losesField(pl *codec.Plan, sent, arrived reflect.Value) bool
 func (s lossSearch) losesFieldOfStruct(pl *codec.Plan, sent, arrived reflect.Value) bool {
 	fieldsAreData := pl.Name == "" || isUsersPackage(pl.Type.PkgPath()) || slices.Contains(s.chosen, pl.Type)
 	return slices.ContainsFunc(pl.Fields, func(f codec.Field) bool {
-		was, is := sent.FieldByName(f.Name), arrived.FieldByName(f.Name)
-		isLost := fieldsAreData && is.IsValid() && is.IsZero() && isFilled(was)
-		return isLost || s.losesField(f.Plan, was, is)
+		sentField, arrivedField := sent.FieldByName(f.Name), arrived.FieldByName(f.Name)
+		isLost := fieldsAreData && arrivedField.IsValid() && arrivedField.IsZero() && hasData(sentField)
+		return isLost || s.losesField(f.Plan, sentField, arrivedField)
 	})
 }
 
-func isFilled(v reflect.Value) bool {
-	if v.Kind() == reflect.Slice || v.Kind() == reflect.Map {
-		return v.Len() > 0
-	}
-	return !v.IsZero()
-}
-
-// lacksText reports whether a type that can store itself has arrived as its fields: the unit
+// arrivedAsFields reports whether a type that can store itself has arrived as its fields: the unit
 // describes no string type with its name.
-func (p part) lacksText(pl *codec.Plan) bool {
+func (p part) arrivedAsFields(pl *codec.Plan) bool {
 	return !slices.ContainsFunc(p.Descs, func(d codec.TypeDesc) bool { return d.Kind == codec.String && d.Name == pl.Name })
 }
 
 // decodeSelfStored is Mode.decode for a variable whose type can contain types that store
 // themselves. The values of each such type can also arrive as fields.
 func (m Mode) decodeSelfStored(c codec.Codec, p part, to codec.Root, warn func(string)) (err error) {
+	// decode panics with an error of the conversion, and returns an error of the decoder.
 	mismatch := codec.Caught(func() { err = m.decode(c, p, to, warn) })
 	switch {
 	case mismatch == nil:
 		return err
-	case m != Exact, to.Type != nil:
+	case m != Exact, to.Type != nil: // no type stores itself, or the caller has chosen the plan
 		return mismatch
 	}
-	own := codec.PlanOfReflect(to.Value.Type())
-	sent := m.sentPlan(own)
+	ordinary := codec.PlanOfReflect(to.Value.Type())
+	sent := m.sentPlan(ordinary)
 	if !slices.ContainsFunc(sent.SingleTable().Plans, codec.StoresItself) {
 		return mismatch
 	}
@@ -194,7 +194,7 @@ func (m Mode) decodeSelfStored(c codec.Codec, p part, to codec.Root, warn func(s
 	// Expect strings for all types that can store themselves, or else for those that the unit has
 	// as strings.
 	if codec.Caught(func() { decodeAs(sent) }) != nil {
-		decodeAs(planByFields(own, p.lacksText))
+		decodeAs(planByFields(ordinary, p.arrivedAsFields))
 	}
 	return err
 }

@@ -17,7 +17,8 @@ import (
 // change a value of such a type, because it is ambiguous: for "type Cents int64", whose methods use
 // dollars, 13 could be cents or dollars. Many types with JSON methods have no such doubt: an enum
 // writes names, so a number can only be its stored form. Only the program can tell. So it asks for
-// a second mark, such as StatusSettableInGoForm.
+// a second mark, such as StatusSettableInGoForm for the type Status, and JSON may set the values of
+// a type with both marks.
 
 // settableSuffix follows the name of a type in that mark.
 const settableSuffix = "Settable"
@@ -46,16 +47,16 @@ func marksOf(sent *codec.Plan, name string) []string {
 	return nil
 }
 
-// isSettable reports whether nobody can mistake the JSON that a type with methods writes for
-// another stored value.
+// isSettable reports whether a type with JSON methods gets the second mark: the JSON of its own
+// methods cannot be mistaken for the stored form of another value.
 func isSettable(rt reflect.Type) bool {
 	isHidden := func(f reflect.StructField) bool { return !f.IsExported() || f.Anonymous || f.Tag.Get("json") == "-" }
 	switch k := codec.ReflectKinds[rt.Kind()]; {
-	case isReal(k):
+	case isRealKind(k):
 		return isIntegerKind(k) && isEnum(rt)
 	case valuejson.ImplementsMarshaler(rt):
 		return k == codec.String && isEnum(rt)
-	case k == codec.Struct:
+	case k == codec.Struct: // it has only methods that read, and its JSON must show all fields
 		return !slices.ContainsFunc(slices.Collect(rt.Fields()), isHidden)
 	}
 	return true // it writes its stored form
@@ -66,16 +67,16 @@ var enums sync.Map
 
 // isEnum reports whether an integer type writes names, or a string type its own text.
 func isEnum(rt reflect.Type) bool {
-	if is, known := enums.Load(rt); known {
-		return is.(bool)
+	if result, known := enums.Load(rt); known {
+		return result.(bool)
 	}
 	test := writesNames
 	if rt.Kind() == reflect.String {
 		test = writesItsText
 	}
-	is := test(rt)
-	enums.Store(rt, is)
-	return is
+	result := test(rt)
+	enums.Store(rt, result)
+	return result
 }
 
 // writesItsText reports whether a string type leaves a sample as it is. A method that encodes,

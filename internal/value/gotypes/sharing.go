@@ -10,24 +10,25 @@ import (
 )
 
 // A type that stores itself, for example with MarshalBinary, gets new memory when it is loaded.
-// This file warns if the rest of a receiver or of a declared variable has a pointer that such a
-// value has too, as a map beside a tree of the same items does.
+// So a pointer that is both inside such a value and elsewhere in the receiver or the declared
+// variable leads to two copies afterwards. An example is a tree that stores itself, beside a map of
+// the same items. This file warns of such pointers.
 
-// keeper is the part of a receiver or variable that holds a value.
-type keeper struct {
-	field  string
-	number int          // identifies the enclosing value that stores itself, from 1; 0 outside such values
-	typ    reflect.Type // of that value
+// pointerOwner is the part of a receiver or variable that holds a value.
+type pointerOwner struct {
+	field          string       // for warnings, such as "the field Index"
+	selfStoredID   int          // identifies the enclosing value that stores itself, from 1; 0 outside such values
+	selfStoredType reflect.Type // of that value
 }
 
-// sharingCheck finds the pointers that have two keepers.
+// sharingCheck finds the pointers that have two owners.
 type sharingCheck struct {
 	storesItself func(reflect.Type) bool
 	ownPackage   string // of the receiver or variable
 	warn         func(message string)
 
-	keepers map[typedPointer]keeper
-	count   int // values that store themselves
+	owners          map[typedPointer]pointerOwner
+	selfStoredCount int // values that store themselves
 }
 
 type typedPointer struct {
@@ -35,20 +36,27 @@ type typedPointer struct {
 	typ     reflect.Type
 }
 
-// checkSharing searches up to maxSharedValues values of each field for pointers with two keepers.
+// checkSharing searches up to maxVisitedValues values of each field for pointers with two owners.
 // It does nothing unless some type stores itself.
 func (r *Receiver) checkSharing() {
-	for p := range r.types.used {
-		if !codec.StoresItself(p) {
-			continue
-		}
-		c := sharingCheck{ownPackage: r.plan.Type.PkgPath(), warn: r.types.Warn, keepers: map[typedPointer]keeper{}}
-		c.storesItself = func(rt reflect.Type) bool { return codec.StoresItself(r.types.plans[rt]) }
-		for _, root := range r.Roots {
-			c.search("the field "+root.Name, root.Value)
-		}
+	if !r.types.hasSelfStored() {
 		return
 	}
+	c := sharingCheck{ownPackage: r.plan.Type.PkgPath(), warn: r.types.Warn, owners: map[typedPointer]pointerOwner{}}
+	c.storesItself = func(rt reflect.Type) bool { return codec.StoresItself(r.types.plans[rt]) }
+	for _, root := range r.Roots {
+		c.search("the field "+root.Name, root.Value)
+	}
+}
+
+// hasSelfStored reports whether some used type stores itself.
+func (t *programTypes) hasSelfStored() bool {
+	for p := range t.used {
+		if codec.StoresItself(p) {
+			return true
+		}
+	}
+	return false
 }
 
 // encodeDeclared is EncodeAndWarn for the mode Exact.
@@ -85,7 +93,7 @@ func checkDeclaredSharing(v reflect.Value, selfStored []reflect.Type, warn func(
 	if !v.IsValid() || slices.Contains(selfStored, v.Type()) {
 		return
 	}
-	c := sharingCheck{ownPackage: v.Type().PkgPath(), warn: warn, keepers: map[typedPointer]keeper{}}
+	c := sharingCheck{ownPackage: v.Type().PkgPath(), warn: warn, owners: map[typedPointer]pointerOwner{}}
 	c.storesItself = func(rt reflect.Type) bool { return slices.Contains(selfStored, rt) }
 	if v.Kind() != reflect.Struct {
 		c.search("a "+v.Type().String(), v)
@@ -98,27 +106,29 @@ func checkDeclaredSharing(v reflect.Value, selfStored []reflect.Type, warn func(
 	}
 }
 
+// search visits a value breadth first, and checks the owner of each pointer. name describes the
+// value in warnings.
 func (c *sharingCheck) search(name string, root reflect.Value) {
 	type heldValue struct {
 		reflect.Value
-		by keeper
+		owner pointerOwner
 	}
-	queue := []heldValue{{root, keeper{field: name}}}
+	queue := []heldValue{{root, pointerOwner{field: name}}}
 	for i := 0; i < len(queue); i++ {
-		v, by := queue[i].Value, queue[i].by
-		if by.number == 0 && c.storesItself(v.Type()) {
-			c.count++
-			by.number, by.typ = c.count, v.Type()
+		v, owner := queue[i].Value, queue[i].owner
+		if owner.selfStoredID == 0 && c.storesItself(v.Type()) {
+			c.selfStoredCount++
+			owner.selfStoredID, owner.selfStoredType = c.selfStoredCount, v.Type()
 		}
 		add := func(inner reflect.Value) bool {
-			if len(queue) < maxSharedValues && inner.IsValid() {
-				queue = append(queue, heldValue{inner, by})
+			if len(queue) < maxVisitedValues && inner.IsValid() {
+				queue = append(queue, heldValue{inner, owner})
 			}
-			return len(queue) < maxSharedValues
+			return len(queue) < maxVisitedValues
 		}
 		switch {
 		case v.Kind() == reflect.Pointer:
-			if c.checkKeeper(v, by) {
+			if c.checkOwner(v, owner) {
 				add(v.Elem())
 			}
 		case v.Kind() == reflect.Struct && !codec.IsStdPackage(v.Type().PkgPath()):
@@ -133,26 +143,29 @@ func (c *sharingCheck) search(name string, root reflect.Value) {
 	}
 }
 
-// checkKeeper warns if a pointer has another keeper. It reports whether the pointer is new.
-func (c *sharingCheck) checkKeeper(pointer reflect.Value, by keeper) bool {
+// checkOwner warns if a pointer has another owner. It reports whether the pointer is new.
+func (c *sharingCheck) checkOwner(pointer reflect.Value, owner pointerOwner) bool {
 	target := pointer.Type().Elem()
 	if pointer.IsNil() || target.Size() == 0 || codec.IsStdPackage(target.PkgPath()) {
 		return false
 	}
 	key := typedPointer{pointer.UnsafePointer(), target}
-	other, known := c.keepers[key]
+	other, known := c.owners[key]
 	if !known {
-		c.keepers[key] = by
+		c.owners[key] = owner
 		return true
 	}
-	inBoth := by.number > 0 && other.number > 0
-	switch {
-	case other.number == by.number, c.storesItself(target): // no warning is needed
-	case inBoth && target.PkgPath() != c.ownPackage: // the values of a library can share its tables
-	default:
-		c.warn("a *" + target.String() + " in " + by.field + " is also in " + other.field + ", but " +
-			cmp.Or(by.typ, other.typ).String() + " stores itself. Another process gets two copies, and a change reaches only one of them: " +
-			"keep a key instead of the second pointer, or put both into the type that stores itself")
+	if other.selfStoredID == owner.selfStoredID || c.storesItself(target) {
+		return false
 	}
+	// Two values of a library that store themselves can share the tables of that library without
+	// harm.
+	bothSelfStored := owner.selfStoredID > 0 && other.selfStoredID > 0
+	if bothSelfStored && target.PkgPath() != c.ownPackage {
+		return false
+	}
+	c.warn("a *" + target.String() + " in " + owner.field + " is also in " + other.field + ", but " +
+		cmp.Or(owner.selfStoredType, other.selfStoredType).String() + " stores itself. Another process gets two copies, and a change reaches only one of them: " +
+		"keep a key instead of the second pointer, or put both into the type that stores itself")
 	return false
 }

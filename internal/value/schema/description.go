@@ -1,5 +1,10 @@
 package schema
 
+// This file has the description that a program gives of its structs, methods and types. Before a
+// deployment, the client compares it with the description of the running version, to check that the
+// new code can read the stored values. The program fills most fields. The client adds those that
+// need the source code or an earlier version.
+
 // DescribeCall is the name of the function that returns a program's Description. Each program with
 // methods has it.
 const DescribeCall = "farm_describe"
@@ -44,11 +49,11 @@ type Struct struct {
 	Methods []Method // sorted by name
 	// Obstacle is the reason why no namespace can keep its fields.
 	Obstacle string `json:",omitempty"`
-	// Nested reports whether it is a part of another receiver, so that it is probably no receiver
-	// itself.
+	// Nested reports whether the struct is a part of another receiver, so that it is probably no
+	// receiver itself.
 	Nested bool `json:",omitempty"`
-	// Fields is a struct type with its variables. It is absent if there is an Obstacle, or if no
-	// method can change a field.
+	// Fields refers to a struct type that has one field for each variable of the namespace. It is
+	// absent if there is an Obstacle, or if no method can change a field.
 	Fields Ref `json:",omitempty"`
 	// Declared has the sorted names of the types and imports that this version or an earlier one
 	// declares in a namespace.
@@ -84,8 +89,8 @@ type Method struct {
 	Read bool `json:",omitempty"`
 }
 
-// Kind is the way in which the values of a type are stored. A predeclared type such as int32 has
-// its name.
+// Kind is the way in which the values of a type are stored. The kind of a number, string or bool is
+// the name of its predeclared type, such as "int32".
 type Kind string
 
 // The further kinds.
@@ -107,8 +112,8 @@ type Type struct {
 	Kind Kind   `json:",omitempty"`
 	Text string `json:",omitempty"` // for people
 	ID   string `json:",omitempty"` // of a named type: its name in stored values
-	// Std marks a struct or interface of the standard library, and any. Holds of such an interface
-	// has only the types of the program's module.
+	// Std marks a struct or interface of the standard library, and an interface without a name or
+	// without methods. For such an interface, Holds has only the types of the program's module.
 	Std     bool `json:",omitempty"`
 	OwnJSON bool `json:",omitempty"` // in a parameter: it has JSON methods
 	Len     int  `json:",omitempty"`
@@ -136,8 +141,9 @@ type Type struct {
 	// Package is the import path of a named number, string or bool outside the standard library.
 	Package string `json:",omitempty"`
 	// Constants has the constants of such a type, and then those that earlier versions have
-	// removed. A field whose list with iota has no named type gets its own copy of its type for
-	// that list. The client adds them. Releases 0.7 and 0.8 record none.
+	// removed. If a field takes its values from a list with iota that has no named type, the field
+	// gets its own copy of its Type, with the constants of that list. The client adds the
+	// constants. Releases 0.7 and 0.8 record none.
 	Constants []Constant `json:",omitempty"`
 }
 

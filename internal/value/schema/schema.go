@@ -1,6 +1,6 @@
 // Package schema describes the receiver of a program's methods, so that a namespace can declare its
 // fields as variables. The receiver is the struct on which the methods are declared. The
-// documentation of the worker's package program explains the whole mechanism.
+// documentation of internal/worker/internal/program explains the whole mechanism.
 //
 // Programs contain this package and send Receiver as JSON to later workers. So its fields keep
 // their names and meanings.
@@ -13,8 +13,8 @@ type Receiver struct {
 	Name   string // of the struct, which is one of Types
 	Fields []Decl
 	Types  []Decl // with their underlying types
-	// OwnJSON has the names that get the mark gotypes.InGoForm, because their Types have JSON methods
-	// in the program.
+	// OwnJSON has the names that get the mark gotypes.InGoForm, because their Types have JSON
+	// methods in the program.
 	OwnJSON []string `json:",omitempty"`
 	// Interfaces and Instances describe the Types that a cell may have declared with methods. A
 	// namespace keeps such a declaration if the values of the program fit it. Programs of release
@@ -49,7 +49,7 @@ type Instance struct {
 // Decl is a name with a type. The type is Go source that can contain results of Imported.
 type Decl struct{ Name, Type string }
 
-// separator occurs in no Go source.
+// separator encloses each placeholder. It occurs in no Go source.
 const separator = "\x00"
 
 // Imported returns the placeholder for a type of another package. The namespace chooses the local

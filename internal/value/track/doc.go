@@ -1,6 +1,7 @@
 // Package track finds what has changed in large variables, and encodes only that, so that a small
 // change costs little. It decides which memory a [codec.PartWriter] encodes again, and knows
 // neither JSON nor the conversion of types.
+//
 // A unit is the encoding of one or more variables, and an object is a piece of their memory: a
 // variable, the target of a pointer, the array behind a slice, or a map.
 //
@@ -15,20 +16,20 @@
 //
 // # Noticing a change
 //
-// Memory has hashes, of 64 bits and with a random seed. So it does not matter who writes: an
-// engine, compiled code or another goroutine. The memory of a map consists of the tables of Go's
-// runtime. A large map has a hash for each table and for each entry, and a copy of each key, so a
-// changed table shows which keys were set or deleted. The process tests the layout of maps before
-// it relies on it. With an unknown version of Go, each step encodes all maps.
+// The tracker compares hashes of the memory, which have 64 bits and a random seed. So it does not
+// matter who writes: an engine, compiled code or another goroutine. The memory of a map consists of
+// the tables of Go's runtime. A large map has a hash for each table and for each entry, and a copy
+// of each key, so a changed table shows which keys were set or deleted. The process tests the
+// layout of maps before it relies on it. With an unknown version of Go, each step encodes all maps.
 //
 // # New and dropped objects
 //
 // A walk from the changed pieces finds the new objects, which get the next numbers in the order of
 // their first mention. Each piece knows the objects that it refers to. If a piece loses a
 // reference, these lists show which objects are still reachable. The last objects take the numbers
-// of the others, and all pieces that mention these numbers are encoded again. An object that is
-// referred to only in part is dropped too, and the walk finds its used parts as new objects. Only
-// an array whose first elements are unused is shortened in place.
+// of the dropped ones, and all pieces that mention these numbers are encoded again. An object that
+// is referred to only in part is dropped too, and the walk finds its used parts as new objects.
+// Only an array whose first elements are unused is shortened in place.
 //
 // # Invariants
 //
@@ -44,9 +45,9 @@
 //     that memory.
 //  4. The same steps give the same bytes, whatever the addresses of the values are.
 //
-// The tracker forgets the outline and encodes the whole unit if 3 does not hold, if much of the
-// unit is new, if a type disappears from its interfaces, if a unit with pointers as keys changes,
-// or if anything fails. Only that encoding reports errors. An outline is never stored, and
+// The tracker forgets the outline and encodes the whole unit if invariant 3 does not hold, if much
+// of the unit is new, if a type disappears from its interfaces, if a unit with pointers as keys
+// changes, or if anything fails. Only that encoding reports errors. An outline is never stored, and
 // forgetting it is always correct. A decoded unit with an object or a type that no value uses gets
 // no outline, so its next encoding is complete and restores invariant 1.
 package track

@@ -26,7 +26,7 @@ type mapHeader struct {
 	used      uint64
 	seed      uintptr
 	directory unsafe.Pointer // the only group, or nil, if there are no tables
-	tables    int
+	tables    int            // length of the directory
 }
 
 // mapTable is the runtime's type table.
@@ -35,7 +35,7 @@ type mapTable struct {
 	_         uint8
 	_         int
 	groups    unsafe.Pointer
-	lastGroup uint64
+	lastGroup uint64 // the number of groups minus 1
 }
 
 // mapDescriptor is the beginning of the runtime's description of a map type.
@@ -59,7 +59,7 @@ type mapLayout struct {
 // slotField locates the key or the element of each slot in a group.
 type slotField struct {
 	offset, stride, size uintptr
-	indirect             bool
+	indirect             bool // the slot has a pointer to the value
 }
 
 func (f slotField) at(group unsafe.Pointer, slot int) unsafe.Pointer {
@@ -97,8 +97,8 @@ var readsMaps = sync.OnceValue(func() bool {
 		hasLayout(func(i int) (large, large) { return large{i}, large{1, i} }, 20)
 })
 
-// hasLayout fills a map with n entries and empties it. It reports whether the layout always shows
-// the map's entries.
+// hasLayout fills a map with n entries, deletes each third one, and clears it. It reports whether
+// the layout shows the right entries along the way.
 func hasLayout[K, V comparable](entry func(int) (K, V), n int) bool {
 	m := map[K]V{}
 	layout := findLayout(reflect.TypeOf(m))
@@ -147,6 +147,7 @@ func findLayout(rt reflect.Type) *mapLayout {
 	if group.Kind() != reflect.Struct || group.NumField() != 2 {
 		return nil
 	}
+	// A group must be a struct{control uint64; slots [groupSlots]struct{key; elem}}.
 	slots := group.Field(1)
 	if slots.Type.Kind() != reflect.Array || slots.Type.Len() != groupSlots {
 		return nil
@@ -167,7 +168,7 @@ func findLayout(rt reflect.Type) *mapLayout {
 			return nil
 		}
 	}
-	return &mapLayout{group.Size(), fields[0], fields[1]}
+	return &mapLayout{groupSize: group.Size(), key: fields[0], elem: fields[1]}
 }
 
 // tableMemory is the memory of the groups of one table.
@@ -198,13 +199,15 @@ func (l *mapLayout) tables(m unsafe.Pointer) iter.Seq[tableMemory] {
 
 // eachEntry visits the entries of a table in the order of their slots.
 func (l *mapLayout) eachEntry(t tableMemory, visit func(slot int, key, elem unsafe.Pointer)) {
-	for offset, first := uintptr(0), 0; offset < t.size; offset, first = offset+l.groupSize, first+groupSlots {
+	firstSlot := 0 // of the group
+	for offset := uintptr(0); offset < t.size; offset += l.groupSize {
 		group := unsafe.Add(t.groups, offset)
-		control := *(*uint64)(group)
+		control := *(*uint64)(group) // has one byte for each slot
 		for slot := range groupSlots {
 			if control>>(8*slot)&freeSlot == 0 {
-				visit(first+slot, l.key.at(group, slot), l.elem.at(group, slot))
+				visit(firstSlot+slot, l.key.at(group, slot), l.elem.at(group, slot))
 			}
 		}
+		firstSlot += groupSlots
 	}
 }

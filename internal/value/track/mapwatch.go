@@ -20,7 +20,7 @@ type mapWatch struct {
 
 // tableRecord describes the entries that a table had.
 type tableRecord struct {
-	sum   uint64
+	sum   uint64   // hash of the whole table
 	slots []uint16 // the numbers of the used slots; a table has at most 1024
 	sums  []uint64 // for each entry, the hash of its key and its element
 	keys  []byte   // a copy of the memory of the keys; the pins keep their strings alive
@@ -38,11 +38,12 @@ func watchMap(m *codec.Object, h *memoryHash) *mapWatch {
 	w := &mapWatch{addr: m.Addr, plan: m.Plan, layout: layoutOfMap(m.Plan), tables: map[uintptr]*tableRecord{}}
 	for t := range w.layout.tables(w.addr) {
 		h.addTable(w.layout, t)
-		w.tables[uintptr(t.groups)] = w.record(t, h.take(), h)
+		w.tables[uintptr(t.groups)] = w.record(t, h.takeSum(), h)
 	}
 	return w
 }
 
+// record returns the record of a table whose hash is sum.
 func (w *mapWatch) record(t tableMemory, sum uint64, h *memoryHash) *tableRecord {
 	n := 0
 	w.layout.eachEntry(t, func(int, unsafe.Pointer, unsafe.Pointer) { n++ })
@@ -52,7 +53,8 @@ func (w *mapWatch) record(t tableMemory, sum uint64, h *memoryHash) *tableRecord
 	}
 	w.layout.eachEntry(t, func(slot int, key, elem unsafe.Pointer) {
 		h.addEntry(w.layout, key, elem)
-		r.slots, r.sums = append(r.slots, uint16(slot)), append(r.sums, h.take())
+		r.slots = append(r.slots, uint16(slot))
+		r.sums = append(r.sums, h.takeSum())
 		r.keys = append(r.keys, bytesAt(key, w.layout.key.size)...)
 		r.pins.addEntry(w.plan, key, elem)
 	})
@@ -64,88 +66,92 @@ func (w *mapWatch) keyOf(e recordedEntry) []byte {
 	return e.table.keys[e.index*size:][:size]
 }
 
-// written returns the encoded keys that may have been set or deleted since the last call, in
+// writtenKeys returns the encoded keys that may have been set or deleted since the last call, in
 // ascending order. It reports false if they could be more than limit. The watch is then useless.
-func (w *mapWatch) written(h *memoryHash, lim codec.Limits, limit int) (keys [][]byte, ok bool) {
-	var before, now []recordedEntry // entries that are not in the same slot on the other side
+func (w *mapWatch) writtenKeys(h *memoryHash, lim codec.Limits, limit int) (keys [][]byte, ok bool) {
+	var gone, added []recordedEntry // old entries that have left their slots, and present entries that are new in theirs
 	present := slices.AppendSeq(make([]tableMemory, 0, len(w.tables)), w.layout.tables(w.addr))
 	sums := make([]uint64, len(present))
-	h.eachPart(len(present), func(h *memoryHash, i int) {
+	h.hashInParallel(len(present), func(h *memoryHash, i int) {
 		h.addTable(w.layout, present[i])
-		sums[i] = h.take()
+		sums[i] = h.takeSum()
 	})
 	tables := make(map[uintptr]*tableRecord, len(present))
-	for i, t := range present {
-		sum, r := sums[i], w.tables[uintptr(t.groups)]
-		if old := r; old == nil || old.sum != sum {
-			r = w.record(t, sum, h)
-			before, now = compareSlots(old, r, before, now)
+	for i, table := range present {
+		old := w.tables[uintptr(table.groups)]
+		record := old
+		if old == nil || old.sum != sums[i] {
+			record = w.record(table, sums[i], h)
+			gone, added = compareSlots(old, record, gone, added)
 		}
-		if len(before)+len(now) > limit {
+		if len(gone)+len(added) > limit {
 			return nil, false
 		}
-		tables[uintptr(t.groups)] = r
+		tables[uintptr(table.groups)] = record
 	}
 	for address, old := range w.tables {
-		if tables[address] == nil {
-			before, now = compareSlots(old, nil, before, now)
+		if tables[address] == nil { // the runtime has dropped this table
+			gone, added = compareSlots(old, nil, gone, added)
 		}
 	}
 	w.tables = tables
-	if len(before)+len(now) > limit {
+	if len(gone)+len(added) > limit {
 		return nil, false
 	}
-	for _, e := range w.withoutMoved(before, now) {
-		key, err := codec.EncodeKey(w.plan.Key, unsafe.Pointer(unsafe.SliceData(w.keyOf(e))), lim)
+	for _, entry := range w.withoutMoved(gone, added) {
+		key, err := codec.EncodeKey(w.plan.Key, unsafe.Pointer(unsafe.SliceData(w.keyOf(entry))), lim)
 		if err != nil {
 			return nil, false
 		}
-		runtime.KeepAlive(e.table) // its pins keep the strings of the copied key alive
+		runtime.KeepAlive(entry.table) // its pins keep the strings of the copied key alive
 		keys = append(keys, key)
 	}
 	slices.SortFunc(keys, bytes.Compare)
 	return keys, true
 }
 
-// compareSlots appends the entries in which two records of a table differ. Each record can be nil.
-func compareSlots(old, fresh *tableRecord, before, now []recordedEntry) (_, _ []recordedEntry) {
+// compareSlots compares two records of a table, each of which can be nil. It appends the entries
+// that only the old record has to gone, and those that only the fresh record has to added.
+func compareSlots(old, fresh *tableRecord, gone, added []recordedEntry) (_, _ []recordedEntry) {
+	// Merge the two ascending lists of slots. i is an index in old, and j in fresh.
 	i, j := 0, 0
 	for old != nil && fresh != nil && i < len(old.slots) {
 		for ; j < len(fresh.slots) && fresh.slots[j] < old.slots[i]; j++ {
-			now = append(now, recordedEntry{fresh, j})
+			added = append(added, recordedEntry{fresh, j})
 		}
-		if j < len(fresh.slots) && fresh.slots[j] == old.slots[i] && fresh.sums[j] == old.sums[i] {
+		isUnchanged := j < len(fresh.slots) && fresh.slots[j] == old.slots[i] && fresh.sums[j] == old.sums[i]
+		if isUnchanged {
 			j++
 		} else {
-			before = append(before, recordedEntry{old, i})
+			gone = append(gone, recordedEntry{old, i})
 		}
 		i++
 	}
 	for ; old != nil && i < len(old.slots); i++ {
-		before = append(before, recordedEntry{old, i})
+		gone = append(gone, recordedEntry{old, i})
 	}
 	for ; fresh != nil && j < len(fresh.slots); j++ {
-		now = append(now, recordedEntry{fresh, j})
+		added = append(added, recordedEntry{fresh, j})
 	}
-	return before, now
+	return gone, added
 }
 
 // withoutMoved returns the entries of both lists, except for the entries that a growing table has
 // only moved.
-func (w *mapWatch) withoutMoved(before, now []recordedEntry) (changed []recordedEntry) {
-	bySum := make(map[uint64]int, len(before))
-	for i, e := range before {
+func (w *mapWatch) withoutMoved(gone, added []recordedEntry) (changed []recordedEntry) {
+	bySum := make(map[uint64]int, len(gone))
+	for i, e := range gone {
 		bySum[e.table.sums[e.index]] = i
 	}
-	moved := make([]bool, len(before))
-	for _, e := range now {
-		if i, found := bySum[e.table.sums[e.index]]; found && bytes.Equal(w.keyOf(before[i]), w.keyOf(e)) {
+	moved := make([]bool, len(gone))
+	for _, e := range added {
+		if i, found := bySum[e.table.sums[e.index]]; found && bytes.Equal(w.keyOf(gone[i]), w.keyOf(e)) {
 			moved[i] = true
 		} else {
 			changed = append(changed, e)
 		}
 	}
-	for i, e := range before {
+	for i, e := range gone {
 		if !moved[i] {
 			changed = append(changed, e)
 		}

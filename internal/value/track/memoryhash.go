@@ -17,14 +17,14 @@ import (
 
 var outlineSeed = maphash.MakeSeed()
 
-// Short stretches of memory are collected before they are hashed, because each call of the hash
-// function has a price.
+// Each call of the hash function has a price. So ranges of memory below longMemoryBytes are
+// collected in a buffer, which is hashed when it exceeds collectedBytes.
 const (
 	longMemoryBytes = 256
 	collectedBytes  = 4 << 10
 )
 
-// memoryHash hashes a sequence of stretches of memory. The zero value is ready for use.
+// memoryHash hashes a sequence of ranges of memory. The zero value is ready for use.
 type memoryHash struct {
 	state     uint64
 	collected []byte
@@ -60,24 +60,24 @@ func (h *memoryHash) flush() {
 	}
 }
 
-// take returns the hash, and begins a new sequence.
-func (h *memoryHash) take() (sum uint64) {
+// takeSum returns the hash, and begins a new sequence.
+func (h *memoryHash) takeSum() (sum uint64) {
 	h.flush()
 	sum, h.state = h.state, 0
 	return sum
 }
 
 // One core cannot use the whole bandwidth of the memory, so several goroutines hash a large
-// variable.
+// variable. They divide its parts, such as pieces or tables, among them.
 const (
 	partsPerHasher = 256 // a further goroutine pays off from so many parts, which have a few megabytes
 	partsPerTurn   = 16  // taken at once, so a goroutine that waits for a busy core leaves its share to the others
 	maxHashers     = 4
 )
 
-// eachPart calls the function hash for each number below n, perhaps in several goroutines. Each
-// call must end with h.take, so that the next call begins a new sequence.
-func (h *memoryHash) eachPart(n int, hash func(h *memoryHash, i int)) {
+// hashInParallel calls the function hash for each number below n, perhaps in several goroutines.
+// Each call must end with takeSum, so that the next call begins a new sequence.
+func (h *memoryHash) hashInParallel(n int, hash func(h *memoryHash, i int)) {
 	var taken atomic.Int64
 	work := func(h *memoryHash) {
 		for {
@@ -91,7 +91,8 @@ func (h *memoryHash) eachPart(n int, hash func(h *memoryHash, i int)) {
 		}
 	}
 	var others sync.WaitGroup
-	for range min(n/partsPerHasher, runtime.GOMAXPROCS(0), maxHashers) - 1 {
+	hashers := min(n/partsPerHasher, runtime.GOMAXPROCS(0), maxHashers)
+	for range hashers - 1 { // this goroutine is one of them
 		others.Go(func() { work(new(memoryHash)) })
 	}
 	work(h)
@@ -112,17 +113,17 @@ func (h *memoryHash) addEntry(l *mapLayout, key, elem unsafe.Pointer) {
 }
 
 // addObject adds the memory of an object. It leaves out a map whose layout is unknown.
-func (h *memoryHash) addObject(x *codec.Object) {
-	if x.Form != codec.FormMap {
-		h.add(x.Addr, x.Size())
-		if x.Plan.HasDigits {
-			h.addDigits(x.Plan, x.Addr, x.Count)
+func (h *memoryHash) addObject(object *codec.Object) {
+	if object.Form != codec.FormMap {
+		h.add(object.Addr, object.Size())
+		if object.Plan.HasDigits {
+			h.addDigits(object.Plan, object.Addr, object.Count)
 		}
 		return
 	}
-	if l := layoutOfMap(x.Plan); l != nil {
-		h.add(x.Addr, unsafe.Sizeof(mapHeader{}))
-		for t := range l.tables(x.Addr) {
+	if l := layoutOfMap(object.Plan); l != nil {
+		h.add(object.Addr, unsafe.Sizeof(mapHeader{}))
+		for t := range l.tables(object.Addr) {
 			h.addTable(l, t)
 		}
 	}
@@ -190,20 +191,20 @@ func (s *pins) keep(p unsafe.Pointer) {
 	}
 }
 
-func (s *pins) addEntry(m *codec.Plan, key, elem unsafe.Pointer) {
-	s.add(m.Key, key, 1)
-	s.add(m.Elem, elem, 1)
+func (s *pins) addEntry(mapPlan *codec.Plan, key, elem unsafe.Pointer) {
+	s.add(mapPlan.Key, key, 1)
+	s.add(mapPlan.Elem, elem, 1)
 }
 
 // addObject adds the pins for memoryHash.addObject.
-func (s *pins) addObject(x *codec.Object) {
-	if x.Form != codec.FormMap {
-		s.add(x.Plan, x.Addr, x.Count)
+func (s *pins) addObject(object *codec.Object) {
+	if object.Form != codec.FormMap {
+		s.add(object.Plan, object.Addr, object.Count)
 		return
 	}
-	if l := layoutOfMap(x.Plan); l != nil && x.Plan.Key.Pins+x.Plan.Elem.Pins > 0 {
-		for t := range l.tables(x.Addr) {
-			l.eachEntry(t, func(_ int, key, elem unsafe.Pointer) { s.addEntry(x.Plan, key, elem) })
+	if l := layoutOfMap(object.Plan); l != nil && object.Plan.Key.Pins+object.Plan.Elem.Pins > 0 {
+		for t := range l.tables(object.Addr) {
+			l.eachEntry(t, func(_ int, key, elem unsafe.Pointer) { s.addEntry(object.Plan, key, elem) })
 		}
 	}
 }

@@ -13,12 +13,12 @@ func TestEachPartIsHashedOnce(t *testing.T) {
 		got, want := make([]uint64, n), make([]uint64, n)
 		hash := func(h *memoryHash, i int) uint64 {
 			h.add(unsafe.Pointer(&i), unsafe.Sizeof(i))
-			return h.take()
+			return h.takeSum()
 		}
 		for i := range n {
 			want[i] = hash(new(memoryHash), i)
 		}
-		new(memoryHash).eachPart(n, func(h *memoryHash, i int) { got[i] += hash(h, i) })
+		new(memoryHash).hashInParallel(n, func(h *memoryHash, i int) { got[i] += hash(h, i) })
 		if !slices.Equal(got, want) {
 			t.Errorf("%d parts have other hashes than in a loop", n)
 		}

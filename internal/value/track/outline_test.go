@@ -17,7 +17,7 @@ func TestEachBitChangesTheHash(t *testing.T) {
 		for i := range rest { // more than collectedBytes
 			h.add(unsafe.Pointer(&rest[i]), 1)
 		}
-		return h.take()
+		return h.takeSum()
 	}
 	seen := map[uint64]bool{hash(): true}
 	for i := range memory {

@@ -16,8 +16,11 @@ import (
 // useless, and the whole unit must be encoded.
 //
 // A stale piece is one whose memory has changed. A volatile piece can change without that, as a
-// function can, so every update encodes it. An edge is a reference from one object to another. An
-// outline is frozen if the keys of some map refer to objects.
+// function can, so every update encodes it. An edge is a reference from one object to another.
+//
+// An update has four stages: findStale compares the hashes, rewriteStale encodes the stale pieces
+// and the new objects, dropUnused removes what has become unreachable, and takePatch collects the
+// changed bytes.
 type patcher struct {
 	*outline
 	codec codec.Codec
@@ -52,9 +55,11 @@ func (o *outline) update(c codec.Codec) (revision, error) {
 	switch size := len(o.Data) + patch.Growth(); {
 	case size < changes.BlockBytes:
 		return revision{}, errMostlyNew
-	case size > c.Limits.MaxBytes, p.lostEdge && !o.isConnected():
+	case size > c.Limits.MaxBytes:
 		return revision{}, errNoPatch
-	case len(patch) > 0 && (o.frozen || o.hasUnusedType()):
+	case p.lostEdge && !o.isConnected(): // the unit must be split
+		return revision{}, errNoPatch
+	case len(patch) > 0 && (o.keysHaveRefs || o.hasUnusedType()):
 		return revision{}, errNoPatch
 	}
 	return revision{Unit: o.Unit, patch: patch, outline: o, added: p.added, wholeMaps: p.wholeMaps}, nil
@@ -73,72 +78,73 @@ func (o *outline) hasUnusedType() bool {
 // findStale marks the sections and pieces whose memory has changed. It reports whether anything
 // must be encoded.
 func (p *patcher) findStale() (found bool) {
-	p.hash.eachPart(len(p.sections), func(h *memoryHash, n int) {
-		if s := p.sections[n]; !s.large { // it has several small objects in one piece
-			for i := s.first; i < s.end; i++ {
+	p.hash.hashInParallel(len(p.sections), func(h *memoryHash, n int) {
+		if sec := p.sections[n]; !sec.large { // it has several small objects in one piece
+			for i := sec.first; i < sec.end; i++ {
 				h.addObject(&p.Objects[i])
 			}
-			s.stale = h.take() != s.pieces[0].sum
+			sec.stale = h.takeSum() != sec.pieces[0].sum
 		}
 	})
-	for _, s := range p.sections {
+	for _, sec := range p.sections {
 		switch {
-		case s.watch != nil:
-			p.findStaleEntries(s)
-		case s.large:
-			p.hash.eachPart(len(s.pieces), func(h *memoryHash, i int) {
-				x := s.pieces[i]
-				h.addObject(&x.span)
-				x.stale = h.take() != x.sum
+		case sec.watch != nil:
+			p.findStaleEntries(sec)
+		case sec.large:
+			p.hash.hashInParallel(len(sec.pieces), func(h *memoryHash, i int) {
+				pc := sec.pieces[i]
+				h.addObject(&pc.span)
+				pc.stale = h.takeSum() != pc.sum
 			})
 		}
-		found = found || s.stale || slices.ContainsFunc(s.pieces, (*piece).needsEncoding)
+		found = found || sec.stale || slices.ContainsFunc(sec.pieces, (*piece).needsEncoding)
 	}
 	return found
 }
 
-func (x *piece) needsEncoding() bool { return x.stale || x.volatile }
+func (pc *piece) needsEncoding() bool { return pc.stale || pc.volatile }
 
 // minWrittenKeys is the number of moved or written entries that never makes the patcher encode a
 // map as a whole. It exceeds the entries that move when the runtime splits a table of the map.
 const minWrittenKeys = 4096
 
 // findStaleEntries marks the pieces of a large map to which the written keys belong.
-func (p *patcher) findStaleEntries(s *section) {
-	m := &p.Objects[s.first]
-	keys, ok := s.watch.written(&p.hash, p.codec.Limits, max(m.Count/2, minWrittenKeys))
-	if !ok || codec.MapValue(m.Plan, m.Addr).Len() == 0 {
-		s.stale = true
+func (p *patcher) findStaleEntries(sec *section) {
+	mapObject := &p.Objects[sec.first]
+	keys, ok := sec.watch.writtenKeys(&p.hash, p.codec.Limits, max(mapObject.Count/2, minWrittenKeys))
+	if !ok || codec.MapValue(mapObject.Plan, mapObject.Addr).Len() == 0 {
+		sec.stale = true
 		return
 	}
 	for _, key := range keys {
-		// Each piece begins with a key, and no encoded key is a prefix of another key.
-		i := sort.Search(len(s.pieces)-1, func(i int) bool {
-			next := p.bytesOf(&s.pieces[i+1].stretch)
+		// Find the piece before the first one that begins with a greater key. Each piece begins
+		// with a key, and no encoded key is a prefix of another key.
+		i := sort.Search(len(sec.pieces)-1, func(i int) bool {
+			next := p.bytesOf(&sec.pieces[i+1].byteRange)
 			return bytes.Compare(key, next[:min(len(next), len(key))]) < 0
 		})
-		s.pieces[i].stale = true
-		p.copyEntry(m, s.pieces[i], &codec.Reader{Data: key})
+		sec.pieces[i].stale = true
+		p.copyEntry(mapObject, sec.pieces[i], &codec.Reader{Data: key})
 	}
 }
 
 // copyEntry reads a key of a large map, and copies its present entry, if it has one, to piece.span.
 // That span is a temporary map with the entries that the piece must encode.
-func (p *patcher) copyEntry(m *codec.Object, to *piece, r *codec.Reader) {
+func (p *patcher) copyEntry(mapObject *codec.Object, to *piece, r *codec.Reader) {
 	if to.span.Addr == nil {
-		to.span = codec.Object{Addr: reflect.MakeMap(m.Plan.Type).UnsafePointer(), Plan: m.Plan, Form: codec.FormMap}
+		to.span = codec.Object{Addr: reflect.MakeMap(mapObject.Plan.Type).UnsafePointer(), Plan: mapObject.Plan, Form: codec.FormMap}
 	}
-	key := reflect.New(m.Plan.Key.Type).Elem()
-	r.DecodeFlat(m.Plan.Key, key.Addr().UnsafePointer(), 1, p.codec.Limits)
-	codec.MapValue(m.Plan, to.span.Addr).SetMapIndex(key, codec.MapValue(m.Plan, m.Addr).MapIndex(key))
+	key := reflect.New(mapObject.Plan.Key.Type).Elem()
+	r.DecodeFlat(mapObject.Plan.Key, key.Addr().UnsafePointer(), 1, p.codec.Limits)
+	codec.MapValue(mapObject.Plan, to.span.Addr).SetMapIndex(key, codec.MapValue(mapObject.Plan, mapObject.Addr).MapIndex(key))
 }
 
 // copyEntries calls copyEntry for the keys that a piece has had.
-func (p *patcher) copyEntries(m *codec.Object, x *piece) {
-	s := scanner{Reader: codec.Reader{Data: p.bytesOf(&x.stretch)}, outline: p.outline}
+func (p *patcher) copyEntries(mapObject *codec.Object, pc *piece) {
+	s := scanner{Reader: codec.Reader{Data: p.bytesOf(&pc.byteRange)}, outline: p.outline}
 	for s.Remaining() > 0 {
-		p.copyEntry(m, x, &s.Reader)
-		s.value(m.Plan.Elem)
+		p.copyEntry(mapObject, pc, &s.Reader)
+		s.scanValue(mapObject.Plan.Elem)
 	}
 }
 
@@ -158,17 +164,18 @@ func (p *patcher) rewriteStale() error {
 	}
 	firstNew := len(p.Objects)
 	sections := make([]*section, 0, len(p.sections))
-	for _, s := range p.sections {
-		now, err := []*section{s}, error(nil)
-		if s.stale {
-			now, err = p.rewriteSection(w, s)
-		} else if slices.ContainsFunc(s.pieces, (*piece).needsEncoding) {
-			err = p.rewritePieces(w, s)
+	for _, sec := range p.sections {
+		successors := []*section{sec}
+		var err error
+		if sec.stale {
+			successors, err = p.rewriteSection(w, sec)
+		} else if slices.ContainsFunc(sec.pieces, (*piece).needsEncoding) {
+			err = p.rewritePieces(w, sec)
 		}
 		if err != nil {
 			return err
 		}
-		sections = append(sections, now...)
+		sections = append(sections, successors...)
 	}
 	p.sections = sections
 	p.addToIndex(firstNew)
@@ -179,21 +186,26 @@ func (p *patcher) rewriteStale() error {
 // walkStale walks the memory that must be encoded, and the new objects that it leads to.
 func (p *patcher) walkStale(w *codec.PartWriter) error {
 	grown := growth{known: p.Objects}
-	for _, s := range p.sections {
-		s.stale = s.stale || (!s.large && s.pieces[0].volatile)
-		for i := s.first; s.stale && i < s.end; i++ {
-			if err := w.Walk(&p.Objects[i], 0, grown.admit); err != nil {
-				return err
-			}
+	for _, sec := range p.sections {
+		if !sec.large && sec.pieces[0].volatile {
+			sec.stale = true
 		}
-		for _, x := range s.pieces {
-			if s.stale || !x.needsEncoding() {
+		if sec.stale {
+			for i := sec.first; i < sec.end; i++ {
+				if err := w.Walk(&p.Objects[i], 0, grown.admit); err != nil {
+					return err
+				}
+			}
+			continue
+		}
+		for _, pc := range sec.pieces {
+			if !pc.needsEncoding() {
 				continue
 			}
-			if s.watch != nil {
-				p.copyEntries(&p.Objects[s.first], x)
+			if sec.watch != nil {
+				p.copyEntries(&p.Objects[sec.first], pc)
 			}
-			if err := w.Walk(&x.span, p.Objects[s.first].Plan.Depth, grown.admit); err != nil {
+			if err := w.Walk(&pc.span, p.Objects[sec.first].Plan.Depth, grown.admit); err != nil {
 				return err
 			}
 		}
@@ -206,7 +218,7 @@ func (p *patcher) expectObjects(added []codec.Object) error {
 	if len(added) == 0 {
 		return nil
 	}
-	if p.frozen || p.overlaps(added) {
+	if p.keysHaveRefs || p.overlaps(added) {
 		return errNoPatch
 	}
 	p.added = append(p.added, added...)
@@ -222,8 +234,8 @@ func (p *patcher) expectObjects(added []codec.Object) error {
 // write encodes an object or a part of it, and appends the new objects that it mentions to the last
 // section. So the numbers of these objects do not depend on addresses, and the same steps give the
 // same bytes.
-func (p *patcher) write(w *codec.PartWriter, x *codec.Object) error {
-	if err := w.Write(x); err != nil {
+func (p *patcher) write(w *codec.PartWriter, object *codec.Object) error {
+	if err := w.Write(object); err != nil {
 		return err
 	}
 	p.Objects = w.AppendMentioned(p.Objects)
@@ -232,61 +244,67 @@ func (p *patcher) write(w *codec.PartWriter, x *codec.Object) error {
 }
 
 // rewriteSection encodes all objects of a section, and returns the sections that replace it.
-func (p *patcher) rewriteSection(w *codec.PartWriter, s *section) ([]*section, error) {
-	p.beginOutput(w, s.pieces)
-	for i := s.first; i < s.end; i++ {
-		x, from := p.Objects[i], len(w.Bytes())
-		if err := p.write(w, &x); err != nil {
+func (p *patcher) rewriteSection(w *codec.PartWriter, sec *section) ([]*section, error) {
+	p.beginOutput(w, sec.pieces)
+	for i := sec.first; i < sec.end; i++ {
+		object := p.Objects[i]
+		start := len(w.Bytes())
+		if err := p.write(w, &object); err != nil {
 			return nil, err
 		}
-		p.Objects[i].Count = x.Count
-		if x.Form == codec.FormMap && (layoutOfMap(x.Plan) == nil || !isPlainKey(x.Plan.Key)) {
-			p.wholeMaps += len(w.Bytes()) - from
+		p.Objects[i].Count = object.Count
+		if object.Form == codec.FormMap && (layoutOfMap(object.Plan) == nil || !isPlainKey(object.Plan.Key)) {
+			p.wholeMaps += len(w.Bytes()) - start
 		}
 	}
-	now := p.scan(w, s).objectSections(s.first, s.end)
+	successors := p.newScanner(w, sec).scanSections(sec.first, sec.end)
 	var pieces []*piece
-	for _, x := range now {
-		pieces, x.head.rewritten = append(pieces, x.pieces...), true
+	for _, successor := range successors {
+		pieces = append(pieces, successor.pieces...)
+		successor.head.rewritten = true
 	}
-	now[0].head.at, now[0].head.length = s.head.at, s.head.length
-	p.replace(s.pieces, pieces)
-	return now, nil
+	successors[0].head.offset, successors[0].head.length = sec.head.offset, sec.head.length
+	p.inheritRanges(sec.pieces, pieces)
+	return successors, nil
 }
 
 // rewritePieces encodes the stale and volatile pieces of a large object.
-func (p *patcher) rewritePieces(w *codec.PartWriter, s *section) error {
-	pieces := make([]*piece, 0, len(s.pieces)+1)
-	for _, x := range s.pieces {
-		if !x.needsEncoding() {
-			pieces = append(pieces, x)
+func (p *patcher) rewritePieces(w *codec.PartWriter, sec *section) error {
+	pieces := make([]*piece, 0, len(sec.pieces)+1)
+	for _, pc := range sec.pieces {
+		if !pc.needsEncoding() {
+			pieces = append(pieces, pc)
 			continue
 		}
-		old := []*piece{x}
+		old := []*piece{pc}
 		p.beginOutput(w, old)
-		span := x.span
+		span := pc.span
 		if err := p.write(w, &span); err != nil {
 			return err
 		}
-		from, scan := len(pieces), p.scan(w, s)
+		// Divide the new bytes into the pieces that replace the old one.
+		firstNew := len(pieces)
+		scan := p.newScanner(w, sec)
 		switch {
-		case s.watch != nil:
-			pieces = append(pieces, scan.entryPieces(x.span.Plan, span.Count)...)
-		case x.span.Plan.HasRefs || x.volatile:
-			pieces = scan.appendSpans(pieces, x.span.Plan, x.span.Addr, x.span.Count)
-		default: // a scan would find nothing
+		case sec.watch != nil:
+			pieces = append(pieces, scan.scanEntryPieces(pc.span.Plan, span.Count)...)
+		case pc.span.Plan.HasRefs || pc.volatile:
+			pieces = scan.appendSpans(pieces, pc.span.Plan, pc.span.Addr, pc.span.Count)
+		default: // the values have no references, so their bytes need no scan
 			scan.Offset = len(scan.Data)
-			pieces = append(pieces, scan.endSpan(x.span))
+			pieces = append(pieces, scan.endSpan(pc.span))
 		}
-		p.replace(old, pieces[from:])
+		p.inheritRanges(old, pieces[firstNew:])
 	}
-	s.pieces = pieces
-	if s.watch == nil {
+	sec.pieces = pieces
+	if sec.watch == nil {
 		return nil
 	}
-	m := &p.Objects[s.first]
-	m.Count, s.head.rewritten = codec.MapValue(m.Plan, m.Addr).Len(), true
-	if m.Count > w.MaxEntries(m.Plan) {
+	// The table of objects has the length of the map, which may have changed.
+	mapObject := &p.Objects[sec.first]
+	mapObject.Count = codec.MapValue(mapObject.Plan, mapObject.Addr).Len()
+	sec.head.rewritten = true
+	if mapObject.Count > w.MaxEntries(mapObject.Plan) {
 		return errNoPatch
 	}
 	return nil
@@ -297,65 +315,72 @@ func (p *patcher) rewritePieces(w *codec.PartWriter, s *section) error {
 func (p *patcher) beginOutput(w *codec.PartWriter, old []*piece) {
 	const spare = 64
 	size := spare
-	for _, x := range old {
-		size += len(p.bytesOf(&x.stretch))
+	for _, pc := range old {
+		size += len(p.bytesOf(&pc.byteRange))
 	}
 	w.Reset(size)
 }
 
-// scan returns a scanner for the output of a writer, which belongs to a section.
-func (p *patcher) scan(w *codec.PartWriter, s *section) *scanner {
-	return &scanner{Reader: codec.Reader{Data: w.Bytes()}, outline: p.outline, hash: &p.hash, fresh: true, current: s.first}
+// newScanner returns a scanner for the output of a writer, which belongs to a section.
+func (p *patcher) newScanner(w *codec.PartWriter, sec *section) *scanner {
+	return &scanner{Reader: codec.Reader{Data: w.Bytes()}, outline: p.outline, hash: &p.hash, isNewData: true, current: sec.first}
 }
 
-// replace gives the places of old pieces to their successors, and records whether these have lost
-// an edge.
-func (p *patcher) replace(old, now []*piece) {
-	same := len(old) == len(now)
-	for i, x := range now[:min(len(old), len(now))] {
-		x.at, x.length = old[i].at, old[i].length
-		same = same && bytes.Equal(p.bytesOf(&old[i].stretch), x.fresh)
+// inheritRanges gives the places of old pieces to their successors, and records whether these have
+// lost an edge.
+func (p *patcher) inheritRanges(old, successors []*piece) {
+	same := len(old) == len(successors)
+	for i, pc := range successors[:min(len(old), len(successors))] {
+		pc.offset, pc.length = old[i].offset, old[i].length
+		same = same && bytes.Equal(p.bytesOf(&old[i].byteRange), pc.newBytes)
 	}
 	if !same && !p.lostEdge {
-		p.lostEdge = !keepsEdges(old, now)
+		p.lostEdge = !keepsEdges(old, successors)
 	}
 }
 
-// takePatch returns the difference between Data and the present bytes. It moves all stretches to
-// their places after the patch.
+// takePatch returns the difference between Data and the present bytes. It moves all ranges to their
+// places after the patch.
 func (p *patcher) takePatch() (patch changes.Patch) {
-	done, size := p.front.at, p.front.at // offsets in Data, and in the result
-	place := func(s *stretch) {
-		// The bytes between two stretches belong to pieces that are gone.
-		if s.at > done {
-			patch.Replace(done, p.Data[done:s.at], nil)
+	// The static header never changes, so both offsets begin at the front.
+	oldOffset := p.front.offset // in Data
+	newOffset := p.front.offset // in the patched unit
+	// place must get the ranges in the order of their bytes.
+	place := func(r *byteRange) {
+		// The bytes between two ranges belong to pieces that are gone.
+		if r.offset > oldOffset {
+			patch.Replace(oldOffset, p.Data[oldOffset:r.offset], nil)
 		}
-		at, length := max(s.at, done), s.length
-		if s.rewritten {
-			patch.Replace(at, p.Data[at:][:length], s.fresh)
+		start := max(r.offset, oldOffset) // a new range has the offset 0
+		newLength := r.length
+		if r.rewritten {
+			patch.Replace(start, p.Data[start:][:r.length], r.newBytes)
+			newLength = len(r.newBytes)
 		}
-		done = at + length
-		if s.rewritten {
-			length = len(s.fresh)
-		}
-		*s = stretch{at: size, length: length}
-		size += length
+		oldOffset = start + r.length
+		*r = byteRange{offset: newOffset, length: newLength}
+		newOffset += newLength
 	}
-	front := append(binary.AppendUvarint(nil, uint64(len(p.Types.Plans))), p.Types.Data...)
-	p.front.fresh, p.front.rewritten = binary.AppendUvarint(front, uint64(len(p.Objects)-len(p.Names))), true
+
+	front := binary.AppendUvarint(nil, uint64(len(p.Types.Plans)))
+	front = append(front, p.Types.Data...)
+	p.front.newBytes = binary.AppendUvarint(front, uint64(len(p.Objects)-len(p.Names)))
+	p.front.rewritten = true
 	place(&p.front)
-	for _, s := range p.sections {
-		for i := max(s.first, len(p.Names)); s.head.rewritten && i < s.end; i++ {
-			x := &p.Objects[i]
-			s.head.fresh = codec.AppendObject(s.head.fresh, p.Types, x.Plan, x.Form, x.Count)
+	for _, sec := range p.sections {
+		if sec.head.rewritten {
+			for i := max(sec.first, len(p.Names)); i < sec.end; i++ { // the roots have no entries
+				object := &p.Objects[i]
+				sec.head.newBytes = codec.AppendObject(sec.head.newBytes, p.Types, object.Plan, object.Form, object.Count)
+			}
 		}
-		place(&s.head)
+		place(&sec.head)
 	}
-	for _, s := range p.sections {
-		for _, x := range s.pieces {
-			place(&x.stretch)
+	for _, sec := range p.sections {
+		for _, pc := range sec.pieces {
+			place(&pc.byteRange)
 		}
 	}
-	patch.Replace(done, p.Data[done:], nil)
+	patch.Replace(oldOffset, p.Data[oldOffset:], nil)
 	return patch
 }

@@ -27,8 +27,8 @@ type growth struct {
 }
 
 // admit counts a new object. It returns errMostlyNew unless the new objects are still few.
-func (g *growth) admit(x codec.Object) error {
-	g.added += weightOf(&x)
+func (g *growth) admit(object codec.Object) error {
+	g.added += weightOf(&object)
 	if g.added > minGrowthBytes && g.limit == 0 {
 		for i := range g.known {
 			g.limit += weightOf(&g.known[i]) / growthShare
@@ -41,24 +41,26 @@ func (g *growth) admit(x codec.Object) error {
 }
 
 // weightOf estimates the cost of encoding an object, in bytes of memory.
-func weightOf(x *codec.Object) int {
-	if x.Form == codec.FormMap {
-		return objectBytes + codec.MapValue(x.Plan, x.Addr).Len()*(objectBytes+int(x.Plan.Key.Size+x.Plan.Elem.Size))
+func weightOf(object *codec.Object) int {
+	if object.Form == codec.FormMap {
+		return objectBytes + codec.MapValue(object.Plan, object.Addr).Len()*(objectBytes+int(object.Plan.Key.Size+object.Plan.Elem.Size))
 	}
-	return objectBytes + int(x.Size())
+	return objectBytes + int(object.Size())
 }
 
 // keepsEdges reports whether new pieces certainly refer to all memory that the old pieces referred
 // to.
-func keepsEdges(old, now []*piece) bool {
+func keepsEdges(old, successors []*piece) bool {
+	// Each old edge must occur among the new edges, in the same order. An interiorRef does not tell
+	// which part it refers to, so it proves nothing.
 	var rest []edge
-	for _, x := range now {
-		rest = append(rest, x.edges...)
+	for _, pc := range successors {
+		rest = append(rest, pc.edges...)
 	}
-	for _, x := range old {
-		for _, e := range x.edges {
+	for _, pc := range old {
+		for _, e := range pc.edges {
 			i := slices.Index(rest, e)
-			if i < 0 || e.skipped == otherPart {
+			if i < 0 || e.skipped == interiorRef {
 				return false
 			}
 			rest = rest[i+1:]
@@ -69,9 +71,9 @@ func keepsEdges(old, now []*piece) bool {
 
 // edges yields all edges in the order of the objects that have them.
 func (o *outline) edges(yield func(edge) bool) {
-	for _, s := range o.sections {
-		for _, x := range s.pieces {
-			for _, e := range x.edges {
+	for _, sec := range o.sections {
+		for _, pc := range sec.pieces {
+			for _, e := range pc.edges {
 				if !yield(e) {
 					return
 				}
@@ -82,10 +84,10 @@ func (o *outline) edges(yield func(edge) bool) {
 
 // markReferrers marks each piece as stale that has an edge for which isOutdated returns true.
 func (o *outline) markReferrers(isOutdated func(edge) bool) {
-	for _, s := range o.sections {
-		for _, x := range s.pieces {
-			x.stale = x.stale || slices.ContainsFunc(x.edges, isOutdated)
-			s.stale = s.stale || (x.stale && !s.large)
+	for _, sec := range o.sections {
+		for _, pc := range sec.pieces {
+			pc.stale = pc.stale || slices.ContainsFunc(pc.edges, isOutdated)
+			sec.stale = sec.stale || (pc.stale && !sec.large)
 		}
 	}
 }
@@ -102,10 +104,9 @@ func (p *patcher) dropUnused() error {
 // dropUnreachable would also do that, but it would encode the other elements again, with all that
 // they lead to.
 func (p *patcher) trimArrays() error {
-	unused := map[int32]int32{} // elements, by the numbers of the arrays
+	// Find the arrays whose first elements some slice skips.
+	unused := map[int32]int32{} // how many elements, by the numbers of the arrays
 	for e := range p.edges {
-		// e.skipped is the number of first elements that a slice leaves out, or negative for a
-		// reference to another part.
 		if e.skipped > 0 {
 			unused[e.to] = e.skipped
 		}
@@ -113,14 +114,16 @@ func (p *patcher) trimArrays() error {
 	if len(unused) == 0 {
 		return nil
 	}
-	isCandidate := make([]bool, len(p.Objects)) // is quicker than the map
+	// An array loses only the elements that all references skip, and none if some reference is to
+	// the whole array or is an interiorRef.
+	isTrimmed := make([]bool, len(p.Objects)) // is quicker than the map
 	for number := range unused {
-		isCandidate[number] = true
+		isTrimmed[number] = true
 	}
 	for e := range p.edges {
-		if isCandidate[e.to] {
+		if isTrimmed[e.to] {
 			unused[e.to] = min(unused[e.to], e.skipped)
-			isCandidate[e.to] = e.skipped > 0
+			isTrimmed[e.to] = e.skipped > 0
 		}
 	}
 	for number, n := range unused {
@@ -128,27 +131,30 @@ func (p *patcher) trimArrays() error {
 			p.trimArray(int(number), int(n))
 		}
 	}
-	p.markReferrers(func(e edge) bool { return isCandidate[e.to] })
+	p.markReferrers(func(e edge) bool { return isTrimmed[e.to] })
 	return p.rewriteStale()
 }
 
 // trimArray drops the first n elements of an array.
 func (o *outline) trimArray(number, n int) {
-	x := &o.Objects[number]
-	entry := &o.index[countBelow(o.index, uintptr(x.Addr))]
-	x.Addr, x.Count = unsafe.Add(x.Addr, uintptr(n)*x.Plan.Size), x.Count-n
-	entry.addr = uintptr(x.Addr)
-	s := o.sections[sort.Search(len(o.sections), func(i int) bool { return o.sections[i].end > number })]
-	if !s.large {
-		s.stale = true
+	object := &o.Objects[number]
+	entry := &o.index[countBelow(o.index, uintptr(object.Addr))]
+	object.Addr = unsafe.Add(object.Addr, uintptr(n)*object.Plan.Size)
+	object.Count -= n
+	entry.addr = uintptr(object.Addr)
+	sec := o.sections[sort.Search(len(o.sections), func(i int) bool { return o.sections[i].end > number })]
+	if !sec.large {
+		sec.stale = true
 		return
 	}
-	s.head.rewritten = true
-	s.pieces = slices.DeleteFunc(s.pieces, func(old *piece) bool { return uintptr(old.span.Addr)+old.span.Size() <= entry.addr })
-	if len(s.pieces) > 0 && uintptr(s.pieces[0].span.Addr) < entry.addr {
-		first := s.pieces[0]
-		first.span.Count -= int((entry.addr - uintptr(first.span.Addr)) / x.Plan.Size)
-		first.span.Addr, first.stale = x.Addr, true
+	// Drop the pieces that end before the new beginning, and shorten the piece that contains it.
+	sec.head.rewritten = true
+	sec.pieces = slices.DeleteFunc(sec.pieces, func(old *piece) bool { return uintptr(old.span.Addr)+old.span.Size() <= entry.addr })
+	if len(sec.pieces) > 0 && uintptr(sec.pieces[0].span.Addr) < entry.addr {
+		first := sec.pieces[0]
+		first.span.Count -= int((entry.addr - uintptr(first.span.Addr)) / object.Plan.Size)
+		first.span.Addr = object.Addr
+		first.stale = true
 	}
 }
 
@@ -156,8 +162,8 @@ func (o *outline) trimArray(number, n int) {
 // object with only references to its parts does not count, because its other parts may be dropped
 // data.
 func (o *outline) reachable() (reached []bool, count int) {
-	starts := make([]int32, len(o.Objects)+1) // indexes of targets
-	// Object i refers to the objects targets[starts[i]:starts[i+1]].
+	// Build an adjacency list: object i refers to the objects targets[starts[i]:starts[i+1]].
+	starts := make([]int32, len(o.Objects)+1)
 	targets := make([]int32, 0, len(o.Objects))
 	for e := range o.edges {
 		if e.skipped == 0 {
@@ -168,15 +174,18 @@ func (o *outline) reachable() (reached []bool, count int) {
 	for i := range o.Objects {
 		starts[i+1] += starts[i]
 	}
+	// Search breadth first from the roots.
 	reached = make([]bool, len(o.Objects))
 	queue := make([]int32, 0, len(o.Objects))
 	for root := range o.Names {
-		reached[root], queue = true, append(queue, int32(root))
+		reached[root] = true
+		queue = append(queue, int32(root))
 	}
 	for i := 0; i < len(queue); i++ {
 		for _, to := range targets[starts[queue[i]]:starts[queue[i]+1]] {
 			if !reached[to] {
-				reached[to], queue = true, append(queue, to)
+				reached[to] = true
+				queue = append(queue, to)
 			}
 		}
 	}
@@ -193,7 +202,7 @@ func (o *outline) isConnected() bool {
 		g.Join(e.from, e.to)
 	}
 	for root := range o.Names {
-		if g.First(int32(root)) != 0 {
+		if g.First(int32(root)) != 0 { // it is not in the group of the first root
 			return false
 		}
 	}
@@ -212,39 +221,46 @@ func (p *patcher) dropUnreachable() error {
 	switch dropped := len(p.Objects) - count; {
 	case dropped == 0:
 		return nil
-	case p.frozen:
+	case p.keysHaveRefs:
 		return errNoPatch
 	case dropped > max(count, minDropped):
 		return errMostlyNew
 	}
-	moved := make([]int32, len(p.Objects)-count) // new numbers of the objects from count on
-	free := 0
-	for i := count; i < len(p.Objects); i++ {
-		if reached[i] {
-			free += slices.Index(reached[free:], false)
-			p.Objects[free], moved[i-count] = p.Objects[i], int32(free)
-			free++
-		}
-	}
-	clear(p.Objects[count:])
-	p.Objects = p.Objects[:count]
-	index := p.index[:0]
-	for _, x := range p.index {
-		if !reached[x.number] {
-			continue
-		}
-		if int(x.number) >= count {
-			x.number = moved[int(x.number)-count]
-		}
-		index = append(index, x)
-	}
-	p.index = index
+	p.compactObjects(reached, count)
 
-	p.sections = slices.DeleteFunc(p.sections, func(s *section) bool { return s.first >= count })
-	for _, s := range p.sections {
-		s.stale = s.end > count || slices.Contains(reached[s.first:s.end], false) // it has other objects
-		s.end = min(s.end, count)
+	p.sections = slices.DeleteFunc(p.sections, func(sec *section) bool { return sec.first >= count })
+	for _, sec := range p.sections {
+		sec.stale = sec.end > count || slices.Contains(reached[sec.first:sec.end], false) // it has lost or exchanged objects
+		sec.end = min(sec.end, count)
 	}
 	p.markReferrers(func(e edge) bool { return int(e.to) >= count || !reached[e.to] })
 	return p.rewriteStale()
+}
+
+// compactObjects keeps only the reached objects, of which there are count. Each reached object from
+// the number count on takes the number of an unreached object.
+func (o *outline) compactObjects(reached []bool, count int) {
+	moved := make([]int32, len(o.Objects)-count) // new numbers of the objects from count on
+	free := 0
+	for i := count; i < len(o.Objects); i++ {
+		if reached[i] {
+			free += slices.Index(reached[free:], false)
+			o.Objects[free] = o.Objects[i]
+			moved[i-count] = int32(free)
+			free++
+		}
+	}
+	clear(o.Objects[count:])
+	o.Objects = o.Objects[:count]
+	index := o.index[:0]
+	for _, entry := range o.index {
+		if !reached[entry.number] {
+			continue
+		}
+		if int(entry.number) >= count {
+			entry.number = moved[int(entry.number)-count]
+		}
+		index = append(index, entry)
+	}
+	o.index = index
 }

@@ -15,9 +15,9 @@ import (
 // or a decoder has accepted, and the memory of the objects must still have these values.
 type scanner struct {
 	codec.Reader
-	outline *outline
-	hash    *memoryHash
-	fresh   bool // the data is no part of the outline's Data
+	outline   *outline
+	hash      *memoryHash
+	isNewData bool // the data is no part of the outline's Data
 
 	current int   // number of the current object
 	start   int   // offset of the current piece
@@ -34,48 +34,53 @@ const (
 	mapPiecesPerBlock    = 16
 )
 
-// objectSections reads the bodies of the objects with the given numbers.
-func (s *scanner) objectSections(first, end int) (list []*section) {
+// scanSections reads the bodies of the objects with the numbers from first up to end. Each large
+// object gets its own section, and neighbouring small objects share one.
+func (s *scanner) scanSections(first, end int) (sections []*section) {
 	s.start = s.Offset
-	memory := 0 // of the small objects from first on
+	smallBytes := 0 // memory of the small objects from first on
+	// endSmall puts the small objects from first up to next into a section, if there are any.
 	endSmall := func(next int) {
 		if first < next {
-			list = append(list, &section{first: first, end: next, pieces: []*piece{s.endPiece(s.outline.Objects[first:next])}})
+			sections = append(sections, &section{first: first, end: next, pieces: []*piece{s.endPiece(s.outline.Objects[first:next])}})
 		}
-		first, memory = next, 0
+		first = next
+		smallBytes = 0
 	}
 	for i := first; i < end; i++ {
-		x := &s.outline.Objects[i]
+		object := &s.outline.Objects[i]
 		s.current = i
-		if !s.smallObject(x) {
+		if !s.scanSmallObject(object) {
 			endSmall(i)
-			list, first = append(list, s.largeObject(x)), i+1
+			sections = append(sections, s.scanLargeObject(object))
+			first = i + 1
 			continue
 		}
-		memory += int(x.Size())
-		if max(memory, s.Offset-s.start) >= changes.BlockBytes/objectPiecesPerBlock {
+		smallBytes += int(object.Size())
+		if max(smallBytes, s.Offset-s.start) >= changes.BlockBytes/objectPiecesPerBlock {
 			endSmall(i + 1)
 		}
 	}
 	endSmall(end)
-	return list
+	return sections
 }
 
-// smallObject reads the body of an object. It reads nothing and reports false if the object needs
-// several pieces.
-func (s *scanner) smallObject(x *codec.Object) bool {
-	if x.Form != codec.FormMap {
-		if int(x.Size()) > changes.BlockBytes {
+// scanSmallObject reads the body of an object. It reads nothing and reports false if the object
+// needs several pieces.
+func (s *scanner) scanSmallObject(object *codec.Object) bool {
+	if object.Form != codec.FormMap {
+		if int(object.Size()) > changes.BlockBytes {
 			return false
 		}
-		s.elements(x.Plan, x.Count)
+		s.scanElements(object.Plan, object.Count)
 		return true
 	}
-	layout := layoutOfMap(x.Plan)
-	divisible := layout != nil && x.Count > 1 && isPlainKey(x.Plan.Key)
+	layout := layoutOfMap(object.Plan)
+	divisible := layout != nil && object.Count > 1 && isPlainKey(object.Plan.Key)
+	// Only reading a map shows its size, so the scanner rewinds if the map turns out to be large.
 	from, before := s.Offset, s.piece
-	for range x.Count {
-		s.entry(x.Plan)
+	for range object.Count {
+		s.scanEntry(object.Plan)
 		if divisible && s.Offset-from > changes.BlockBytes {
 			s.Offset, s.piece = from, before
 			return false
@@ -91,27 +96,28 @@ func isPlainKey(pl *codec.Plan) bool {
 	case codec.Array:
 		return isPlainKey(pl.Elem)
 	case codec.Struct:
-		isOdd := func(f codec.Field) bool { return f.Name == "_" || !isPlainKey(f.Plan) }
-		return len(pl.Fields) == pl.Type.NumField() && !slices.ContainsFunc(pl.Fields, isOdd)
+		isNotPlain := func(f codec.Field) bool { return f.Name == "_" || !isPlainKey(f.Plan) }
+		return len(pl.Fields) == pl.Type.NumField() && !slices.ContainsFunc(pl.Fields, isNotPlain)
 	}
 	// The kinds up to Uintptr are bool and the integers.
 	return pl.Kind <= codec.Uintptr || (pl.Kind == codec.String && pl.Encoding == nil)
 }
 
-func (s *scanner) largeObject(x *codec.Object) *section {
+func (s *scanner) scanLargeObject(object *codec.Object) *section {
 	large := &section{first: s.current, end: s.current + 1, large: true}
-	if x.Form == codec.FormMap {
-		large.pieces, large.watch = s.entryPieces(x.Plan, x.Count), watchMap(x, s.hash)
+	if object.Form == codec.FormMap {
+		large.pieces = s.scanEntryPieces(object.Plan, object.Count)
+		large.watch = watchMap(object, s.hash)
 	} else {
-		large.pieces = s.appendSpans(nil, x.Plan, x.Addr, x.Count)
+		large.pieces = s.appendSpans(nil, object.Plan, object.Addr, object.Count)
 	}
 	return large
 }
 
-// entryPieces reads n entries of a large map.
-func (s *scanner) entryPieces(m *codec.Plan, n int) (pieces []*piece) {
+// scanEntryPieces reads n entries of a large map.
+func (s *scanner) scanEntryPieces(mapPlan *codec.Plan, n int) (pieces []*piece) {
 	for i := range n {
-		s.entry(m)
+		s.scanEntry(mapPlan)
 		if i == n-1 || s.Offset-s.start >= changes.BlockBytes/mapPiecesPerBlock {
 			pieces = append(pieces, s.endPiece(nil))
 		}
@@ -119,7 +125,8 @@ func (s *scanner) entryPieces(m *codec.Plan, n int) (pieces []*piece) {
 	return pieces
 }
 
-// appendSpans reads n consecutive values of a large object, block by block.
+// appendSpans reads n consecutive values of a large object, block by block, and appends their
+// pieces. An array or struct that exceeds a block is divided into its elements or fields.
 func (s *scanner) appendSpans(pieces []*piece, pl *codec.Plan, p unsafe.Pointer, n int) []*piece {
 	isPlainStruct := pl.Kind == codec.Struct && !codec.IsStdPackage(pl.Pkg) && !pl.Type.ConvertibleTo(codec.TimeType)
 	divisible := pl.Kind == codec.Array || isPlainStruct
@@ -128,7 +135,7 @@ func (s *scanner) appendSpans(pieces []*piece, pl *codec.Plan, p unsafe.Pointer,
 		span := codec.Object{Addr: unsafe.Add(p, uintptr(i)*pl.Size), Plan: pl, Form: codec.FormArray, Count: min(perBlock, n-i)}
 		switch {
 		case !divisible || int(pl.Size) <= changes.BlockBytes:
-			s.elements(pl, span.Count)
+			s.scanElements(pl, span.Count)
 			pieces = append(pieces, s.endSpan(span))
 		case pl.Kind == codec.Array:
 			pieces = s.appendSpans(pieces, pl.Elem, span.Addr, pl.Len)
@@ -142,51 +149,54 @@ func (s *scanner) appendSpans(pieces []*piece, pl *codec.Plan, p unsafe.Pointer,
 }
 
 func (s *scanner) endSpan(span codec.Object) *piece {
-	x := s.endPiece([]codec.Object{span})
-	x.span = span
-	return x
+	pc := s.endPiece([]codec.Object{span})
+	pc.span = span
+	return pc
 }
 
 // endPiece returns the piece that was read since the last call. It hashes the given memory.
 func (s *scanner) endPiece(memory []codec.Object) *piece {
-	x := &piece{edges: slices.Clone(s.piece.edges), types: s.piece.types, volatile: s.piece.volatile}
-	if s.fresh {
-		x.stretch = stretch{rewritten: true, fresh: s.Data[s.start:s.Offset]}
+	pc := &piece{edges: slices.Clone(s.piece.edges), types: s.piece.types, volatile: s.piece.volatile}
+	if s.isNewData {
+		pc.byteRange = byteRange{rewritten: true, newBytes: s.Data[s.start:s.Offset]}
 	} else {
-		x.stretch = stretch{at: s.start, length: s.Offset - s.start}
+		pc.byteRange = byteRange{offset: s.start, length: s.Offset - s.start}
 	}
 	for i := range memory {
 		s.hash.addObject(&memory[i])
 		s.pins.addObject(&memory[i])
 	}
-	x.sum, x.pins = s.hash.take(), append(pins(nil), s.pins...)
-	s.piece, s.pins, s.start = piece{edges: s.piece.edges[:0]}, s.pins[:0], s.Offset
-	return x
+	pc.sum, pc.pins = s.hash.takeSum(), append(pins(nil), s.pins...)
+	s.piece = piece{edges: s.piece.edges[:0]}
+	s.pins = s.pins[:0]
+	s.start = s.Offset
+	return pc
 }
 
-func (s *scanner) entry(m *codec.Plan) {
+func (s *scanner) scanEntry(mapPlan *codec.Plan) {
 	s.enclosed++
 	edges := len(s.piece.edges)
-	s.value(m.Key)
+	s.scanValue(mapPlan.Key)
 	// The key refers to an object, so the order of the entries depends on the rest of the unit.
 	if len(s.piece.edges) > edges {
-		s.outline.frozen = true
+		s.outline.keysHaveRefs = true
 	}
-	s.value(m.Elem)
+	s.scanValue(mapPlan.Elem)
 	s.enclosed--
 }
 
-// elements reads n consecutive values.
-func (s *scanner) elements(pl *codec.Plan, n int) {
+// scanElements reads n consecutive values.
+func (s *scanner) scanElements(pl *codec.Plan, n int) {
 	switch {
-	case pl.MinSize == 0: // the values have no bytes
+	case pl.MinSize == 0:
+		return // the values have no bytes
 	case pl.Kind == codec.Array:
-		s.elements(pl.Elem, n*pl.Len)
+		s.scanElements(pl.Elem, n*pl.Len)
 	case hasFixedSize(pl.Kind):
 		s.Offset += n * pl.MinSize
 	default:
 		for range n {
-			s.value(pl)
+			s.scanValue(pl)
 		}
 	}
 }
@@ -199,7 +209,8 @@ func hasFixedSize(k codec.Kind) bool {
 	return false
 }
 
-func (s *scanner) value(pl *codec.Plan) {
+// scanValue reads one value, and adds its edges, its types and its volatility to the current piece.
+func (s *scanner) scanValue(pl *codec.Plan) {
 	switch pl.Kind {
 	case codec.Bool, codec.Int8, codec.Uint8, codec.Float32, codec.Float64, codec.Complex64, codec.Complex128, codec.Chan, codec.UnsafePointer:
 		s.Offset += pl.MinSize
@@ -210,20 +221,20 @@ func (s *scanner) value(pl *codec.Plan) {
 			s.piece.volatile = true
 		}
 	case codec.Array:
-		s.elements(pl.Elem, pl.Len)
+		s.scanElements(pl.Elem, pl.Len)
 	case codec.Struct:
 		for i := range pl.Fields {
-			s.value(pl.Fields[i].Plan)
+			s.scanValue(pl.Fields[i].Plan)
 		}
 	case codec.Pointer, codec.Slice, codec.Map:
-		s.reference(pl)
+		s.scanReference(pl)
 	case codec.Interface:
 		if s.Byte() != codec.TagNil {
-			s.heldValue()
+			s.scanHeldValue()
 		}
 	case codec.Function:
-		s.function()
-	default:
+		s.scanFunction()
+	default: // an integer
 		s.Uint()
 	}
 }
@@ -233,32 +244,33 @@ var transparentTypes = []reflect.Type{
 	codec.TimeType, reflect.TypeFor[sync.Mutex](), reflect.TypeFor[sync.RWMutex](), reflect.TypeFor[sync.WaitGroup](),
 }
 
-// heldValue reads the number of a type, and a value of that type.
-func (s *scanner) heldValue() {
+// scanHeldValue reads the number of a type, and a value of that type.
+func (s *scanner) scanHeldValue() {
 	number := s.Int()
 	if number >= s.outline.Types.First && !slices.Contains(s.piece.types, number) {
 		s.piece.types = append(s.piece.types, number)
 	}
 	s.enclosed++
-	s.value(s.outline.typeAt(number))
+	s.scanValue(s.outline.typeAt(number))
 	s.enclosed--
 }
 
-func (s *scanner) function() {
+func (s *scanner) scanFunction() {
 	if s.Byte() == codec.TagNil {
 		return
 	}
 	s.piece.volatile = true
-	s.Bytes(s.Int())
-	for range s.Int() {
-		s.heldValue()
+	s.Bytes(s.Int())    // the name of the function
+	for range s.Int() { // the values that the function has captured
+		s.scanHeldValue()
 	}
 }
 
-func (s *scanner) reference(pl *codec.Plan) {
-	tag, capacity := s.Byte(), 0
+func (s *scanner) scanReference(pl *codec.Plan) {
+	tag := s.Byte()
+	capacity := 0
 	if tag != codec.TagNil && pl.Kind == codec.Slice {
-		s.Uint()
+		s.Uint() // the length
 		capacity = s.Int()
 	}
 	switch tag {
@@ -266,17 +278,19 @@ func (s *scanner) reference(pl *codec.Plan) {
 		s.Bytes(s.Int())
 		s.piece.volatile = true
 	case codec.TagWhole, codec.TagInterior:
-		to, steps, first := s.Int(), 0, 0 // first becomes the index of a slice's first element
+		to := s.Int() // the number of the object
+		steps := 0
+		first := 0 // the last step, which for a slice is the index of its first element
 		if tag == codec.TagInterior {
 			steps = s.Int()
 		}
 		for range steps {
 			first = s.Int()
 		}
-		e := edge{from: int32(s.current), to: int32(to), skipped: otherPart}
-		isEnd := pl.Kind == codec.Slice && steps <= 1 && s.outline.isArrayOf(to, first+capacity)
+		e := edge{from: int32(s.current), to: int32(to), skipped: interiorRef}
+		reachesArrayEnd := pl.Kind == codec.Slice && steps <= 1 && s.outline.isArrayOf(to, first+capacity)
 		isWhole := pl.Kind != codec.Slice && tag == codec.TagWhole
-		if isEnd || isWhole {
+		if reachesArrayEnd || isWhole {
 			e.skipped = int32(first)
 		}
 		s.piece.edges = append(s.piece.edges, e)

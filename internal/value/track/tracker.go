@@ -19,7 +19,7 @@ type Tracker struct {
 	// Notes gets the large variables that Encode has encoded as a whole.
 	Notes changes.Notes
 
-	outlines map[string]*outline // by each of their names
+	outlines map[string]*outline // by the names of their variables
 }
 
 // revision is the present value of a unit: its Data with the patch applied.
@@ -39,7 +39,7 @@ func (t *Tracker) Decode(c codec.Codec, data []byte, roots []codec.Root) error {
 	}
 	placed, err := codec.DecodeAndPlace(c, data, roots)
 	if placed != nil {
-		t.keep(decodedOutline(c, data, roots, *placed))
+		t.addOutline(decodedOutline(c, data, roots, *placed))
 	}
 	return err
 }
@@ -61,26 +61,27 @@ func (t *Tracker) Encode(c codec.Codec, roots []codec.Root, store func(codec.Uni
 		return err
 	}
 	reshaped := causes{}
-	list, err := t.addOthers(c, roots, t.updateOutlines(c, roots, reshaped), reshaped)
+	updated := t.updateOutlines(c, roots, reshaped)
+	revisions, err := t.encodeWithoutOutline(c, roots, updated, reshaped)
 	if err != nil {
-		for _, r := range roots {
-			t.Forget(r.Name)
+		for _, root := range roots {
+			t.Forget(root.Name)
 		}
 		// Prefer the error that a complete encoding of all roots reports.
-		_, exact := c.Encode(roots)
-		return cmp.Or(exact, err)
+		_, wholeErr := c.Encode(roots)
+		return cmp.Or(wholeErr, err)
 	}
 	if changes.Verifying {
-		verifyRevisions(c, roots, list)
+		verifyRevisions(c, roots, revisions)
 	}
-	for i, r := range list {
-		list[i] = revision{} // frees its data as soon as that is stored
-		size := len(r.Data) + r.patch.Growth()
-		t.reportWhole(r, reshaped.of(r.Names))
-		stored := store(r.Unit, r.patch)
-		if r.outline != nil {
-			r.outline.Data = stored[len(stored)-size:]
-			t.keep(r.outline)
+	for i, rev := range revisions {
+		revisions[i] = revision{} // frees its data as soon as that is stored
+		size := len(rev.Data) + rev.patch.Growth()
+		t.reportWhole(rev, reshaped.firstOf(rev.Names))
+		stored := store(rev.Unit, rev.patch)
+		if rev.outline != nil {
+			rev.outline.Data = stored[len(stored)-size:]
+			t.addOutline(rev.outline)
 		}
 	}
 	return nil
@@ -96,8 +97,8 @@ func (c causes) set(names []string, cause changes.Cause) {
 	}
 }
 
-// of returns the first cause that some variables have, or "".
-func (c causes) of(names []string) (cause changes.Cause) {
+// firstOf returns the first cause that some variables have, or "".
+func (c causes) firstOf(names []string) (cause changes.Cause) {
 	for _, name := range names {
 		cause = cmp.Or(cause, c[name])
 	}
@@ -105,7 +106,7 @@ func (c causes) of(names []string) (cause changes.Cause) {
 }
 
 // reportWhole tells Notes why all of a revision or a large part of it was encoded. Call it before
-// keep, because it compares the revision's outline with the previous one.
+// addOutline, because it compares the revision's outline with the previous one.
 func (t *Tracker) reportWhole(r revision, reshaped changes.Cause) {
 	switch name := r.Names[0]; {
 	case r.outline == nil:
@@ -119,7 +120,8 @@ func (t *Tracker) reportWhole(r revision, reshaped changes.Cause) {
 	}
 }
 
-// encodeSmall is a fast path for variables that are too small for an outline.
+// encodeSmall is a fast path for variables that are too small for an outline. It encodes them with
+// low limits, and reports false if a root has an outline or the encoding fails.
 func (t *Tracker) encodeSmall(c codec.Codec, roots []codec.Root) ([]codec.Unit, bool) {
 	if slices.ContainsFunc(roots, func(r codec.Root) bool { return t.outlines[r.Name] != nil }) {
 		return nil, false
@@ -161,8 +163,8 @@ func (t *Tracker) Forget(name string) {
 	}
 }
 
-// keep adds an outline, which can be nil.
-func (t *Tracker) keep(o *outline) {
+// addOutline adds an outline, which can be nil.
+func (t *Tracker) addOutline(o *outline) {
 	if o == nil {
 		return
 	}
@@ -176,7 +178,7 @@ func (t *Tracker) keep(o *outline) {
 
 // updateOutlines returns the revisions of the sorted roots whose outlines still fit, and forgets
 // the other roots. If no patch can describe the change of a unit, it adds the cause to reshaped.
-func (t *Tracker) updateOutlines(c codec.Codec, roots []codec.Root, reshaped causes) (list []revision) {
+func (t *Tracker) updateOutlines(c codec.Codec, roots []codec.Root, reshaped causes) (revisions []revision) {
 	updated := map[*outline]bool{}
 	for _, root := range roots {
 		o := t.outlines[root.Name]
@@ -185,12 +187,13 @@ func (t *Tracker) updateOutlines(c codec.Codec, roots []codec.Root, reshaped cau
 		}
 		updated[o] = true
 		// A unit that has lost a variable, or whose variable has moved, counts as new.
-		r, err := revision{}, errMostlyNew
+		var rev revision
+		err := errMostlyNew
 		if len(o.rootsAmong(roots)) == len(o.Names) {
-			r, err = o.update(c)
+			rev, err = o.update(c)
 		}
 		if err == nil {
-			list = append(list, r)
+			revisions = append(revisions, rev)
 			continue
 		}
 		t.Forget(root.Name)
@@ -198,48 +201,51 @@ func (t *Tracker) updateOutlines(c codec.Codec, roots []codec.Root, reshaped cau
 			reshaped.set(o.Names, changes.Reshaped)
 		}
 	}
-	return list
+	return revisions
 }
 
 // rootsAmong returns the roots that are variables of the outline, at the same place in memory. The
 // roots must be sorted.
-func (o *outline) rootsAmong(roots []codec.Root) (own []codec.Root) {
+func (o *outline) rootsAmong(roots []codec.Root) (matching []codec.Root) {
 	for n, name := range o.Names {
 		i, found := slices.BinarySearchFunc(roots, name, func(r codec.Root, name string) int { return strings.Compare(r.Name, name) })
 		if found && roots[i].Value.Addr().UnsafePointer() == o.Objects[n].Addr {
-			own = append(own, roots[i])
+			matching = append(matching, roots[i])
 		}
 	}
-	return own
+	return matching
 }
 
-// addOthers encodes the roots that have no outline, and adds their revisions to the list. Outlines
-// that have begun to share memory with other variables are forgotten, and their roots join the
-// others.
-func (t *Tracker) addOthers(c codec.Codec, roots []codec.Root, list []revision, reshaped causes) ([]revision, error) {
-	keepApart := func(objects []codec.Object, owner *outline) {
-		list = slices.DeleteFunc(list, func(r revision) bool {
-			shares := r.outline != owner && r.outline.overlaps(objects)
+// encodeWithoutOutline encodes the roots that have no outline, and adds their revisions to the
+// list. Outlines that have begun to share memory with other variables are forgotten, and their
+// roots join the others.
+func (t *Tracker) encodeWithoutOutline(c codec.Codec, roots []codec.Root, revisions []revision, reshaped causes) ([]revision, error) {
+	// forgetOverlapping drops each revision whose outline overlaps the objects, except for that of
+	// their owner.
+	forgetOverlapping := func(objects []codec.Object, owner *outline) {
+		revisions = slices.DeleteFunc(revisions, func(rev revision) bool {
+			shares := rev.outline != owner && rev.outline.overlaps(objects)
 			if shares {
-				t.Forget(r.Names[0])
-				reshaped.set(r.Names, changes.Reshaped)
+				t.Forget(rev.Names[0])
+				reshaped.set(rev.Names, changes.Reshaped)
 			}
 			return shares
 		})
 	}
-	for _, r := range slices.Clone(list) {
-		keepApart(r.added, r.outline)
+	for _, rev := range slices.Clone(revisions) {
+		forgetOverlapping(rev.added, rev.outline)
 	}
 	for {
 		others := slices.DeleteFunc(slices.Clone(roots), func(r codec.Root) bool { return t.outlines[r.Name] != nil })
 		var fresh []revision
-		// If keepApart shortens the list during the walk, the walk is repeated with more roots.
-		outlined := len(list)
+		// If forgetOverlapping shortens the list during the walk, the walk is repeated with more
+		// roots.
+		outlined := len(revisions)
 		err := codec.WalkRoots(c, others, func(g *codec.Graph) (err error) {
-			if len(list) > 0 {
-				keepApart(g.Objects(), nil)
+			if len(revisions) > 0 {
+				forgetOverlapping(g.Objects(), nil)
 			}
-			if len(list) == outlined && len(others) > 0 {
+			if len(revisions) == outlined && len(others) > 0 {
 				fresh = nil // of an earlier attempt
 				err = g.EachUnit(func(u codec.Unit, placed codec.Placement) {
 					fresh = append(fresh, revision{Unit: u, outline: newOutline(u, c.Engine, placed)})
@@ -247,37 +253,38 @@ func (t *Tracker) addOthers(c codec.Codec, roots []codec.Root, list []revision, 
 			}
 			return err
 		})
-		if err != nil || len(list) == outlined {
-			return append(list, fresh...), err
+		if err != nil || len(revisions) == outlined {
+			return append(revisions, fresh...), err
 		}
 	}
 }
 
 // verifyRevisions panics unless the revisions have the same values, objects and types as the
 // complete encoding of the roots.
-func verifyRevisions(c codec.Codec, roots []codec.Root, list []revision) {
+func verifyRevisions(c codec.Codec, roots []codec.Root, revisions []revision) {
 	units, err := c.Encode(roots)
 	if err != nil {
-		roots, list = withoutReadOnly(c, roots, list)
+		roots, revisions = withoutReadOnly(c, roots, revisions)
 		units, err = c.Encode(roots)
 	}
-	if err != nil || len(units) != len(list) {
-		panic(fmt.Sprintf("value: the tracker has %d units, but a complete encoding has %d, and the error %v", len(list), len(units), err))
+	if err != nil || len(units) != len(revisions) {
+		panic(fmt.Sprintf("value: the tracker has %d units, but a complete encoding has %d, and the error %v", len(revisions), len(units), err))
 	}
-	slices.SortFunc(list, func(a, b revision) int { return strings.Compare(a.Names[0], b.Names[0]) })
+	slices.SortFunc(revisions, func(a, b revision) int { return strings.Compare(a.Names[0], b.Names[0]) })
 	for i, u := range units {
-		r := list[i]
-		if !slices.Equal(r.Names, u.Names) || !slices.Equal(r.Decls, u.Decls) {
-			panic(fmt.Sprintf("value: the tracker has the unit %v with %v instead of %v with %v", r.Names, r.Decls, u.Names, u.Decls))
+		rev := revisions[i]
+		if !slices.Equal(rev.Names, u.Names) || !slices.Equal(rev.Decls, u.Decls) {
+			panic(fmt.Sprintf("value: the tracker has the unit %v with %v instead of %v with %v", rev.Names, rev.Decls, u.Names, u.Decls))
 		}
-		patched := r.patch.Apply(r.Data)
+		patched := rev.patch.Apply(rev.Data)
 		if bytes.Equal(patched, u.Data) {
 			continue
 		}
-		own := slices.DeleteFunc(slices.Clone(roots), func(root codec.Root) bool { return !slices.Contains(u.Names, root.Name) })
-		got, err := encodeAgain(c, patched, own)
+		// The objects can have other numbers, so compare the complete encodings.
+		unitRoots := slices.DeleteFunc(slices.Clone(roots), func(root codec.Root) bool { return !slices.Contains(u.Names, root.Name) })
+		got, err := encodeAgain(c, patched, unitRoots)
 		if err != nil { // an engine cannot decode a new function literal before the cell has ended
-			if _, also := encodeAgain(c, u.Data, own); also == nil {
+			if _, wholeErr := encodeAgain(c, u.Data, unitRoots); wholeErr == nil {
 				panic(fmt.Sprintf("value: the patched unit of %v is invalid: %v", u.Names, err))
 			}
 		} else if !bytes.Equal(got, u.Data) {
@@ -292,15 +299,16 @@ func verifyRevisions(c codec.Codec, roots []codec.Root, list []revision) {
 // withoutReadOnly removes the unpatched units that this engine can decode but not encode, and their
 // roots. Such a unit has an interface whose unnamed type only the code of an earlier process has
 // mentioned.
-func withoutReadOnly(c codec.Codec, roots []codec.Root, list []revision) (rest []codec.Root, others []revision) {
-	for _, r := range list {
-		own := slices.DeleteFunc(slices.Clone(roots), func(root codec.Root) bool { return !slices.Contains(r.Names, root.Name) })
-		_, err := encodeAgain(c, r.Data, slices.Clone(own))
-		if _, refused := errors.AsType[*codec.UnserializableError](err); !refused || len(r.patch) > 0 {
-			rest, others = append(rest, own...), append(others, r)
+func withoutReadOnly(c codec.Codec, roots []codec.Root, revisions []revision) (keptRoots []codec.Root, keptRevisions []revision) {
+	for _, rev := range revisions {
+		unitRoots := slices.DeleteFunc(slices.Clone(roots), func(root codec.Root) bool { return !slices.Contains(rev.Names, root.Name) })
+		_, err := encodeAgain(c, rev.Data, slices.Clone(unitRoots))
+		if _, refused := errors.AsType[*codec.UnserializableError](err); !refused || len(rev.patch) > 0 {
+			keptRoots = append(keptRoots, unitRoots...)
+			keptRevisions = append(keptRevisions, rev)
 		}
 	}
-	return rest, others
+	return keptRoots, keptRevisions
 }
 
 // encodeAgain decodes a unit into new variables, and returns their complete encoding.

@@ -30,47 +30,49 @@ type (
 // jsonTags are the tags of random structs.
 var jsonTags = []string{"", "", "", `json:"a"`, `json:"B"`, `json:",omitempty"`, `json:"c,omitempty"`, `json:",omitzero"`, `json:",string"`, `json:"d,string,omitempty"`, `json:"-"`, `json:"-,"`, `xml:"x"`}
 
+// randomType returns a type that is nested at most depth levels deep.
 func randomType(r *rand.Rand, depth int) reflect.Type {
 	basic := []any{0, int8(0), uint16(0), uint64(0), 0.0, float32(0), "", false, time.Time{}, (*big.Int)(nil), []byte{}, json.Number(""), Deep{}, Inner{}, letter(0), digits(0), time.Duration(0)}
 	if depth == 0 {
 		return reflect.TypeOf(basic[r.IntN(len(basic))])
 	}
-	of := func() reflect.Type { return randomType(r, depth-1) }
+	component := func() reflect.Type { return randomType(r, depth-1) }
 	switch r.IntN(8) {
 	case 0:
-		return reflect.PointerTo(of())
+		return reflect.PointerTo(component())
 	case 1:
-		return reflect.SliceOf(of())
+		return reflect.SliceOf(component())
 	case 2:
-		return reflect.ArrayOf(r.IntN(3), of())
+		return reflect.ArrayOf(r.IntN(3), component())
 	case 3:
-		return reflect.MapOf(reflect.TypeOf([]any{"", 0, uint8(0), digits(0)}[r.IntN(4)]), of())
+		return reflect.MapOf(reflect.TypeOf([]any{"", 0, uint8(0), digits(0)}[r.IntN(4)]), component())
 	case 4:
 		return codec.AnyType
 	case 5:
-		return of()
+		return component()
 	}
+	// The remaining cases give a struct with the fields A, B and so on.
 	var fields []reflect.StructField
 	for i := range r.IntN(6) {
-		fields = append(fields, reflect.StructField{Name: string(rune('A' + i)), Type: of(), Tag: reflect.StructTag(jsonTags[r.IntN(len(jsonTags))])})
+		fields = append(fields, reflect.StructField{Name: string(rune('A' + i)), Type: component(), Tag: reflect.StructTag(jsonTags[r.IntN(len(jsonTags))])})
 	}
 	return reflect.StructOf(fields)
 }
 
 // fill sets v, which must be addressable, to a random value that is often empty.
 func fill(r *rand.Rand, v reflect.Value, depth int) {
-	if r.IntN(4) == 0 {
+	if r.IntN(4) == 0 { // a quarter of the values stay zero
 		return
 	}
-	switch x := v.Addr().Interface().(type) {
+	switch pointer := v.Addr().Interface().(type) {
 	case *time.Time:
-		*x = time.Unix(r.Int64N(1<<32), r.Int64N(1e9)).UTC()
+		*pointer = time.Unix(r.Int64N(1<<32), r.Int64N(1e9)).UTC()
 		return
 	case *json.Number:
-		*x = json.Number(fmt.Sprint(r.IntN(100)))
+		*pointer = json.Number(fmt.Sprint(r.IntN(100)))
 		return
 	case **big.Int:
-		*x = big.NewInt(r.Int64())
+		*pointer = big.NewInt(r.Int64())
 		return
 	}
 	switch v.Kind() {
@@ -95,16 +97,16 @@ func fill(r *rand.Rand, v reflect.Value, depth int) {
 	case reflect.Map:
 		v.Set(reflect.MakeMap(v.Type()))
 		for range r.IntN(4) {
-			k, e := reflect.New(v.Type().Key()).Elem(), reflect.New(v.Type().Elem()).Elem()
-			fill(r, k, 0)
-			fill(r, e, depth-1)
-			v.SetMapIndex(k, e)
+			key, elem := reflect.New(v.Type().Key()).Elem(), reflect.New(v.Type().Elem()).Elem()
+			fill(r, key, 0)
+			fill(r, elem, depth-1)
+			v.SetMapIndex(key, elem)
 		}
 	case reflect.Interface:
 		if depth > 0 {
-			e := reflect.New(randomType(r, depth-1)).Elem()
-			fill(r, e, depth-1)
-			v.Set(e)
+			elem := reflect.New(randomType(r, depth-1)).Elem()
+			fill(r, elem, depth-1)
+			v.Set(elem)
 		}
 	case reflect.Struct:
 		for i := range v.NumField() {

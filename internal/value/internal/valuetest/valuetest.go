@@ -18,75 +18,76 @@ import (
 // it, so the codec must use static types.
 var MainPkg = types.NewPackage("main", "main")
 
-// typesOf converts reflect types to static types.
-type typesOf struct {
+// typeConverter converts reflect types to static types, which are the types of package go/types
+// that a namespace has for its variables.
+type typeConverter struct {
 	named map[reflect.Type]*types.Named
 	pkgs  map[string]*types.Package
 }
 
-var staticTypes = typesOf{named: map[reflect.Type]*types.Named{}, pkgs: map[string]*types.Package{}}
+var staticTypes = typeConverter{named: map[reflect.Type]*types.Named{}, pkgs: map[string]*types.Package{}}
 
 // StaticType returns the static type that a namespace would have for a type. It is not safe for
 // concurrent use.
-func StaticType(rt reflect.Type) types.Type { return staticTypes.of(rt) }
+func StaticType(rt reflect.Type) types.Type { return staticTypes.convert(rt) }
 
-func (m typesOf) of(rt reflect.Type) types.Type {
+func (c typeConverter) convert(rt reflect.Type) types.Type {
 	if rt == codec.ErrorType {
 		return types.Universe.Lookup("error").Type()
 	}
 	if rt.PkgPath() == "" {
-		return m.shape(rt)
+		return c.underlying(rt)
 	}
-	if n := m.named[rt]; n != nil {
-		return n
+	if named := c.named[rt]; named != nil {
+		return named
 	}
 	path, name := codec.StoredName(rt)
-	pkg := m.pkgs[path]
+	pkg := c.pkgs[path]
 	if pkg == nil {
 		pkg = types.NewPackage(path, path)
-		m.pkgs[path] = pkg
+		c.pkgs[path] = pkg
 	}
 	if strings.HasPrefix(rt.PkgPath(), "farm/internal/value") {
 		pkg = MainPkg
 	}
 	obj := types.NewTypeName(token.NoPos, pkg, name, nil)
-	n := types.NewNamed(obj, nil, nil)
+	named := types.NewNamed(obj, nil, nil)
 	pkg.Scope().Insert(obj)
-	m.named[rt] = n
-	n.SetUnderlying(m.shape(rt))
-	return n
+	c.named[rt] = named
+	named.SetUnderlying(c.underlying(rt))
+	return named
 }
 
-// shape returns the static form of the underlying type of rt.
-func (m typesOf) shape(rt reflect.Type) types.Type {
+// underlying returns the static form of the underlying type of rt.
+func (c typeConverter) underlying(rt reflect.Type) types.Type {
 	switch rt.Kind() {
 	case reflect.Array:
-		return types.NewArray(m.of(rt.Elem()), int64(rt.Len()))
+		return types.NewArray(c.convert(rt.Elem()), int64(rt.Len()))
 	case reflect.Slice:
-		return types.NewSlice(m.of(rt.Elem()))
+		return types.NewSlice(c.convert(rt.Elem()))
 	case reflect.Pointer:
-		return types.NewPointer(m.of(rt.Elem()))
+		return types.NewPointer(c.convert(rt.Elem()))
 	case reflect.Map:
-		return types.NewMap(m.of(rt.Key()), m.of(rt.Elem()))
+		return types.NewMap(c.convert(rt.Key()), c.convert(rt.Elem()))
 	case reflect.Chan:
-		return types.NewChan(types.SendRecv, m.of(rt.Elem()))
+		return types.NewChan(types.SendRecv, c.convert(rt.Elem()))
 	case reflect.Func:
 		return types.NewSignatureType(nil, nil, nil, nil, nil, false)
 	case reflect.Interface:
-		var ms []*types.Func
+		var methods []*types.Func
 		for i := range rt.NumMethod() {
-			ms = append(ms, types.NewFunc(token.NoPos, MainPkg, rt.Method(i).Name, types.NewSignatureType(nil, nil, nil, nil, nil, false)))
+			methods = append(methods, types.NewFunc(token.NoPos, MainPkg, rt.Method(i).Name, types.NewSignatureType(nil, nil, nil, nil, nil, false)))
 		}
-		return types.NewInterfaceType(ms, nil).Complete()
+		return types.NewInterfaceType(methods, nil).Complete()
 	case reflect.Struct:
-		var fs []*types.Var
+		var fields []*types.Var
 		var tags []string
 		for i := range rt.NumField() {
 			f := rt.Field(i)
-			fs = append(fs, types.NewField(token.NoPos, MainPkg, f.Name, m.of(f.Type), f.Anonymous))
+			fields = append(fields, types.NewField(token.NoPos, MainPkg, f.Name, c.convert(f.Type), f.Anonymous))
 			tags = append(tags, string(f.Tag))
 		}
-		return types.NewStruct(fs, tags)
+		return types.NewStruct(fields, tags)
 	}
 	if rt.Kind() == reflect.UnsafePointer {
 		return types.Typ[types.UnsafePointer]
@@ -122,30 +123,30 @@ func Fresh(roots []codec.Root) []codec.Root {
 // Restore decodes units into new variables. It checks that these have the same encoding.
 func Restore(t testing.TB, units []codec.Unit, roots []codec.Root) []codec.Root {
 	t.Helper()
-	got := Fresh(roots)
-	DecodeInto(t, units, got)
-	again := MustEncode(t, got...)
-	if len(again) != len(units) {
-		t.Fatalf("%d units became %d", len(units), len(again))
+	restored := Fresh(roots)
+	DecodeInto(t, units, restored)
+	reencoded := MustEncode(t, restored...)
+	if len(reencoded) != len(units) {
+		t.Fatalf("%d units became %d", len(units), len(reencoded))
 	}
-	for i := range again {
-		if !slices.Equal(again[i].Names, units[i].Names) || !bytes.Equal(again[i].Data, units[i].Data) {
-			t.Fatalf("unit %v changed by a restore:\n%x\n%x", units[i].Names, units[i].Data, again[i].Data)
+	for i := range reencoded {
+		if !slices.Equal(reencoded[i].Names, units[i].Names) || !bytes.Equal(reencoded[i].Data, units[i].Data) {
+			t.Fatalf("unit %v changed by a restore:\n%x\n%x", units[i].Names, units[i].Data, reencoded[i].Data)
 		}
 	}
-	return got
+	return restored
 }
 
 // DecodeInto sets the variables of each unit.
 func DecodeInto(t testing.TB, units []codec.Unit, roots []codec.Root) {
 	t.Helper()
 	for _, u := range units {
-		var rs []codec.Root
-		for _, n := range u.Names {
-			i := slices.IndexFunc(roots, func(r codec.Root) bool { return r.Name == n })
-			rs = append(rs, roots[i])
+		var unitRoots []codec.Root
+		for _, name := range u.Names {
+			i := slices.IndexFunc(roots, func(r codec.Root) bool { return r.Name == name })
+			unitRoots = append(unitRoots, roots[i])
 		}
-		if err := codec.Decode(u.Data, rs, codec.Limits{}); err != nil {
+		if err := codec.Decode(u.Data, unitRoots, codec.Limits{}); err != nil {
 			t.Fatalf("Decode of %v: %v", u.Names, err)
 		}
 	}
