@@ -10,6 +10,11 @@ import (
 	"farm/internal/value/codec"
 )
 
+// This file finds the types of the columns of a table, during Rows.Survey. The columns form a tree,
+// like the fields and elements of a type. Writer.declare merges the Go type of each value into that
+// tree, and addNumber and addTime record what only the values show. Here a cell is one cell of the
+// table, and a misfit is a number type that cannot hold some number of a column.
+
 // ColumnKind is the type of a Column.
 type ColumnKind uint8
 
@@ -52,10 +57,10 @@ type Column struct {
 	first    typeSource         // the type and the value that have set Kind, for error messages
 	declared declaration        // the type that was added last, which the next value often repeats
 
-	number   codec.Kind  // of the first number, or of the keys of a map
-	isMixed  bool        // there are numbers of other kinds too
-	hasFloat bool        // one of these kinds is a float
-	misfits  numberTypes // the types that cannot hold one of the numbers
+	numberKind codec.Kind  // of the first number, or of the keys of a map
+	isMixed    bool        // there are numbers of other kinds too
+	hasFloat   bool        // one of these kinds is a float
+	misfits    numberTypes // the types that cannot hold one of the numbers
 }
 
 // columnRole says what a Column is in its table. Values of different kinds are an error in every
@@ -65,8 +70,8 @@ type columnRole uint8
 const (
 	innerPart columnRole = iota // inside a cell, where values of different kinds become JSON
 	wholeCell
-	wholeRow  // each field or key is a cell
-	listOfRow // a list of rows, or else one row
+	wholeRow     // each field or key is a cell
+	rowOrRowList // a list of rows, or else one row
 )
 
 // typeSource is a type in one of the values of a table.
@@ -86,8 +91,8 @@ const (
 	allNumberTypes = asInt64 | asUint64 | asFloat64
 )
 
-// part returns a new column inside c.
-func (c *Column) part(role columnRole) *Column {
+// newChild returns a new column inside c.
+func (c *Column) newChild(role columnRole) *Column {
 	c.rows.parts++
 	if c.rows.parts > maxColumnParts {
 		panic(&codec.LimitError{What: "maxColumnParts", Limit: maxColumnParts, Got: c.rows.parts})
@@ -101,12 +106,12 @@ func (c *Column) part(role columnRole) *Column {
 
 // element returns the column for the elements of a list or map.
 func (c *Column) element() *Column {
-	switch {
-	case c.Elem != nil: // it exists already
-	case c.role == listOfRow:
-		c.Elem = c.part(wholeRow)
-	default:
-		c.Elem = c.part(innerPart)
+	if c.Elem == nil {
+		role := innerPart
+		if c.role == rowOrRowList {
+			role = wholeRow
+		}
+		c.Elem = c.newChild(role)
 	}
 	return c.Elem
 }
@@ -120,18 +125,20 @@ func (c *Column) field(name string) *Column {
 	if c.isRow() {
 		role = wholeCell
 	}
-	f := c.part(role)
+	f := c.newChild(role)
 	if c.byName == nil {
 		c.byName = map[string]*Column{}
 	}
-	f.Name, c.byName[name], c.Fields = name, f, append(c.Fields, f)
+	f.Name = name
+	c.byName[name] = f
+	c.Fields = append(c.Fields, f)
 	return f
 }
 
-func (c *Column) isRow() bool { return c.role == wholeRow || c.role == listOfRow }
+func (c *Column) isRow() bool { return c.role == wholeRow || c.role == rowOrRowList }
 
-// follow returns the column to which steps lead, or the JSONColumn that contains this place.
-func (c *Column) follow(steps []exportStep) *Column {
+// columnAt returns the column to which steps lead, or the JSONColumn that contains this place.
+func (c *Column) columnAt(steps []exportStep) *Column {
 	for i := range steps {
 		switch s := &steps[i]; {
 		case s.kind == codec.Invalid: // the target of a pointer stays in the same column
@@ -149,23 +156,26 @@ func (c *Column) follow(steps []exportStep) *Column {
 // Number returns the type that holds each number of a NumberColumn exactly, or the type of the keys
 // of a MapColumn. The size is 0 for keys that are no integers.
 func (c *Column) Number() (size int, isFloat, isUnsigned bool) {
-	switch k := c.number; {
-	case c.isMixed && c.hasFloat && c.misfits&asFloat64 == 0:
-		return 64, true, false
-	case c.isMixed:
-		return 64, false, c.misfits&asInt64 != 0 // an int64, or else a uint64
-	case !isRealKind(k):
-		return 0, false, false
-	default:
-		return codec.BasicTypes[k].Bits(), k >= codec.Float32, k >= codec.Uint && k <= codec.Uintptr
+	if c.isMixed {
+		isFloat = c.hasFloat && c.misfits&asFloat64 == 0
+		isUnsigned = !isFloat && c.misfits&asInt64 != 0
+		return 64, isFloat, isUnsigned
 	}
+	kind := c.numberKind
+	if !isRealKind(kind) {
+		return 0, false, false
+	}
+	isFloat = kind >= codec.Float32
+	isUnsigned = kind >= codec.Uint && kind <= codec.Uintptr
+	return codec.BasicTypes[kind].Bits(), isFloat, isUnsigned
 }
 
+// isRealKind reports whether k is an integer or a float.
 func isRealKind(k codec.Kind) bool { return k >= codec.Int && k <= codec.Float64 }
 
-// refuse handles values that no one type holds. Inside a cell, the column becomes JSON. Elsewhere
-// refuse panics with a *codec.MismatchError.
-func (c *Column) refuse(reason string) {
+// mismatch handles values that no one type holds. Inside a cell, the column becomes JSON. Elsewhere
+// mismatch panics with a *codec.MismatchError.
+func (c *Column) mismatch(reason string) {
 	if c.role == innerPart {
 		c.Kind = JSONColumn
 		return
@@ -180,7 +190,7 @@ func (c *Column) refuse(reason string) {
 func (c *Column) addNumber(misfits numberTypes) {
 	c.misfits |= misfits
 	if c.Kind == NumberColumn && c.isMixed && c.misfits == allNumberTypes {
-		c.refuse(fmt.Sprintf("no type holds all numbers exactly: they are %s in %s, and of another type elsewhere", c.first.typ, c.first.origin))
+		c.mismatch(fmt.Sprintf("no type holds all numbers exactly: they are %s in %s, and of another type elsewhere", c.first.typ, c.first.origin))
 	}
 }
 
@@ -215,115 +225,120 @@ func (c *Column) addTime(t time.Time) {
 	c.HasRemoteTime = c.HasRemoteTime || !time.Unix(0, t.UnixNano()).Equal(t)
 }
 
-// declare adds type t to a column, so that nil and empty values have their types too. An interface
-// adds nothing, because each value in it declares its own type. The list open has the types that
-// enclose t; a type that contains itself becomes JSON.
-func (w *Writer) declare(c *Column, t int, open []int) {
-	d, this := &w.Descs[t], declaration{c.rows.surveyed, t}
-	if c.Kind == JSONColumn || d.Kind == codec.Interface {
+// declare adds a type to a column, so that nil and empty values have their types too. An interface
+// adds nothing, because each value in it declares its own type. enclosing has the types around typ;
+// a type that contains itself becomes JSON.
+func (w *Writer) declare(column *Column, typ int, enclosing []int) {
+	desc := &w.Descs[typ]
+	current := declaration{value: column.rows.surveyed, typ: typ}
+	if column.Kind == JSONColumn || desc.Kind == codec.Interface {
 		return
 	}
-	if slices.Contains(open, t) || len(open) > codec.MaxTypeDepth {
-		c.Kind = JSONColumn
+	if slices.Contains(enclosing, typ) || len(enclosing) > codec.MaxTypeDepth {
+		column.Kind = JSONColumn
 		return
 	}
-	if c.declared == this {
+	if column.declared == current {
 		return
 	}
-	c.declared, open = this, append(open, t)
-	if d.Kind == codec.Pointer {
-		w.declare(c, d.Elem, open)
+	column.declared = current
+	enclosing = append(enclosing, typ)
+	if desc.Kind == codec.Pointer {
+		w.declare(column, desc.Elem, enclosing)
 		return
 	}
-	w.setKind(c, w.columnKind(c, t), t)
+	w.setKind(column, w.columnKind(column, typ), typ)
 	switch {
-	case c.Kind == NumberColumn:
-		c.declareNumber(d.Kind)
-	case c.Kind == JSONColumn:
-	case d.Pkg == matrixPackage && hasDisplay(d):
-		w.declareMatrix(c, t)
-	case c.Kind == ListColumn:
-		w.declare(c.element(), d.Elem, open)
-	case c.Kind == MapColumn:
-		c.declareKey(w.Descs[d.Key].Kind)
-		w.declare(c.element(), d.Elem, open)
-	case c.Kind == StructColumn && d.Kind == codec.Struct:
-		for _, f := range w.typeInfo(t).fields {
-			w.declare(c.field(w.columnName(t, f.Name)), f.Type, open)
+	case column.Kind == NumberColumn:
+		column.declareNumber(desc.Kind)
+	case column.Kind == JSONColumn: // it has no columns inside
+	case desc.Pkg == matrixPackage && hasDisplay(desc):
+		w.declareMatrix(column, typ)
+	case column.Kind == ListColumn:
+		w.declare(column.element(), desc.Elem, enclosing)
+	case column.Kind == MapColumn:
+		column.declareKey(w.Descs[desc.Key].Kind)
+		w.declare(column.element(), desc.Elem, enclosing)
+	case column.Kind == StructColumn && desc.Kind == codec.Struct:
+		for _, f := range w.typeInfo(typ).fields {
+			w.declare(column.field(w.columnName(typ, f.Name)), f.Type, enclosing)
 		}
 	}
 }
 
-// setKind records that a column has values of type t, which need a column of the given kind.
-func (w *Writer) setKind(c *Column, kind ColumnKind, t int) {
+// setKind records that a column has values of type typ, which need a column of the given kind.
+func (w *Writer) setKind(c *Column, kind ColumnKind, typ int) {
 	switch {
 	case c.Kind == kind, c.Kind == JSONColumn: // the column already holds such values
 	case c.Kind == UnknownColumn, kind == JSONColumn:
-		c.Kind, c.first = kind, typeSource{codec.TypeText(w.Descs, t), c.rows.origin}
+		c.Kind = kind
+		c.first = typeSource{typ: codec.TypeText(w.Descs, typ), origin: c.rows.origin}
 	default:
-		c.refuse(fmt.Sprintf("the type %s shares no column with the type %s in %s", codec.TypeText(w.Descs, t), c.first.typ, c.first.origin))
+		c.mismatch(fmt.Sprintf("the type %s shares no column with the type %s in %s", codec.TypeText(w.Descs, typ), c.first.typ, c.first.origin))
 	}
 }
 
 func (c *Column) declareNumber(k codec.Kind) {
-	if c.number == codec.Invalid {
-		c.number = k
+	if c.numberKind == codec.Invalid {
+		c.numberKind = k
 	}
-	c.isMixed = c.isMixed || c.number != k
+	c.isMixed = c.isMixed || c.numberKind != k
 	c.hasFloat = c.hasFloat || k >= codec.Float32
 }
 
 // declareKey adds the kind of a map's keys. Keys that are no integers, and keys of different kinds,
 // become texts, as in JSON.
 func (c *Column) declareKey(k codec.Kind) {
-	if k >= codec.Float32 || (c.number != codec.Invalid && c.number != k) {
+	if k >= codec.Float32 || (c.numberKind != codec.Invalid && c.numberKind != k) {
 		k = codec.String
 	}
-	c.number = k
+	c.numberKind = k
 }
 
 // declareMatrix declares the numbers in a matrix or vector of gonum.
-func (w *Writer) declareMatrix(c *Column, t int) {
+func (w *Writer) declareMatrix(c *Column, typ int) {
 	c = c.element()
-	if matrixForms[w.Descs[t].Name] != formVector {
-		w.setKind(c, ListColumn, t)
+	if matrixForms[w.Descs[typ].Name] != formVector {
+		w.setKind(c, ListColumn, typ)
 		c = c.element()
 	}
-	w.setKind(c, NumberColumn, t)
+	w.setKind(c, NumberColumn, typ)
 	c.declareNumber(codec.Float64)
 	// Rows.Survey does not visit the elements, so assume that they are no integers.
 	c.addNumber(asInt64 | asUint64)
 }
 
-// columnKind returns the kind that the values of type t need in a column. t is neither a pointer
-// nor an interface.
-func (w *Writer) columnKind(c *Column, t int) ColumnKind {
-	switch d := &w.Descs[t]; {
-	case d.Pkg == "time" && d.Name == "Duration":
+// columnKind returns the kind that the values of type typ need in a column. typ is neither a
+// pointer nor an interface.
+func (w *Writer) columnKind(c *Column, typ int) ColumnKind {
+	switch desc := &w.Descs[typ]; {
+	case desc.Pkg == "time" && desc.Name == "Duration":
 		return DurationColumn
-	case isRealKind(d.Kind):
+	case isRealKind(desc.Kind):
 		return NumberColumn
-	case d.Kind == codec.Bool:
+	case desc.Kind == codec.Bool:
 		return BoolColumn
-	case w.writesTime(t):
+	case w.writesTime(typ):
 		return TimeColumn
-	case w.typeInfo(t).special: // it has JSON methods, or is JSON itself
+	case w.typeInfo(typ).special: // it has JSON methods, or is JSON itself
 		return JSONColumn
-	case d.Pkg == matrixPackage && hasDisplay(d):
-		if matrixForms[d.Name] == 0 || d.Name == "CDense" { // only the value tells its dimensions, or it has no real numbers
+	case desc.Pkg == matrixPackage && hasDisplay(desc):
+		// Only the value of a transposed matrix tells its dimensions, and a CDense has complex
+		// numbers.
+		if isTransposed := matrixForms[desc.Name] == 0; isTransposed || desc.Name == "CDense" {
 			return JSONColumn
 		}
 		return ListColumn
-	case d.Kind <= codec.String, hasDisplay(d):
+	case desc.Kind <= codec.String, hasDisplay(desc):
 		return TextColumn
-	case d.Kind == codec.Slice && w.Descs[d.Elem].Kind == codec.Uint8 && c.role != listOfRow:
+	case desc.Kind == codec.Slice && w.Descs[desc.Elem].Kind == codec.Uint8 && c.role != rowOrRowList:
 		return BytesColumn
-	case d.Kind == codec.Slice, d.Kind == codec.Array:
+	case desc.Kind == codec.Slice, desc.Kind == codec.Array:
 		return ListColumn
-	case d.Kind == codec.Struct:
+	case desc.Kind == codec.Struct:
 		return StructColumn
-	case d.Kind == codec.Map:
-		if _, hasText := w.KeyReader(d.Key); !hasText {
+	case desc.Kind == codec.Map:
+		if _, hasText := w.KeyReader(desc.Key); !hasText {
 			return JSONColumn
 		}
 		if c.isRow() {
@@ -335,15 +350,15 @@ func (w *Writer) columnKind(c *Column, t int) ColumnKind {
 }
 
 // writesTime reports whether a type is time.Time, or has its JSON from an embedded one.
-func (w *Writer) writesTime(t int) bool {
-	if !w.typeInfo(t).special {
+func (w *Writer) writesTime(typ int) bool {
+	if !w.typeInfo(typ).special {
 		return false
 	}
-	path, _, ok := w.FindMethod(t, true, "MarshalJSON")
+	path, _, ok := w.FindMethod(typ, isAddressable, "MarshalJSON")
 	if len(path) > 0 {
-		t = w.pointee(w.fieldAt(t, path).Type)
+		typ = w.pointee(w.fieldAt(typ, path).Type)
 	}
-	return ok && isTime(&w.Descs[t])
+	return ok && isTime(&w.Descs[typ])
 }
 
-func isTime(d *codec.TypeDesc) bool { return d.Pkg == "time" && d.Name == "Time" }
+func isTime(desc *codec.TypeDesc) bool { return desc.Pkg == "time" && desc.Name == "Time" }

@@ -14,12 +14,16 @@ import (
 	"farm/internal/value/codec"
 )
 
-// maxTextDepth is the nesting, in levels, down to which DisplayWithMethods looks for methods.
+// This file shows a value in memory to people, with the texts of its String methods. HasString
+// searches the value for such a method (stringSearch), and DisplayWithMethods writes it
+// (textWriter).
+
+// maxTextDepth is the nesting, in levels, down to which HasString looks for methods.
 const maxTextDepth = 200
 
 var (
 	stringerType = reflect.TypeFor[fmt.Stringer]()
-	errorerType  = reflect.TypeFor[error]()
+	errorType    = reflect.TypeFor[error]()
 )
 
 // DisplayWithMethods is like Display for a value in memory. It writes each part that has a method
@@ -28,11 +32,15 @@ var (
 //
 // A type of the standard library that has JSON methods, such as time.Time, keeps its JSON.
 func DisplayWithMethods(v reflect.Value, maxBytes int) []byte {
-	w := &textWriter{methodWriter{maxBytes: maxBytes, open: map[openReference]int{}}, map[reflect.Type][]Field[reflect.Type]{}}
+	w := &textWriter{
+		methodWriter: methodWriter{maxBytes: maxBytes, ancestors: map[referenceKey]int{}},
+		shownFields:  map[reflect.Type][]Field[reflect.Type]{},
+	}
 	err := w.show(v, "$")
 	switch {
 	case len(w.out) > maxBytes || len(w.path) > codec.MaxJSONDepth:
-		return append([]byte(strings.ToValidUTF8(string(w.out[:min(len(w.out), maxBytes)]), "")), "…"...)
+		beginning := string(w.out[:min(len(w.out), maxBytes)])
+		return append([]byte(strings.ToValidUTF8(beginning, "")), "…"...)
 	case err != nil:
 		return nil
 	}
@@ -45,8 +53,8 @@ func HasString(v reflect.Value) bool {
 	if isScalar(v.Type()) {
 		return showsString(v.Type())
 	}
-	s := stringSearch{map[reflect.Type]bool{}, map[openReference]bool{}}
-	return s.finds(v, 0)
+	s := stringSearch{mayHoldByType: map[reflect.Type]bool{}, visited: map[referenceKey]bool{}}
+	return s.contains(v, 0)
 }
 
 func isScalar(t reflect.Type) bool {
@@ -56,33 +64,34 @@ func isScalar(t reflect.Type) bool {
 // showsString reports whether values of a type appear as the text of their method String. The parts
 // of images do not, because an image appears as a picture.
 func showsString(t reflect.Type) bool {
-	if t.PkgPath() == "" && t.Kind() != reflect.Struct || t.Kind() == reflect.Interface {
+	hasNoMethods := t.PkgPath() == "" && t.Kind() != reflect.Struct // an unnamed struct can embed some
+	if hasNoMethods || t.Kind() == reflect.Interface {
 		return false
 	}
-	p := reflect.PointerTo(t)
-	if !p.Implements(stringerType) || t.PkgPath() == "image" {
+	pointer := reflect.PointerTo(t)
+	if !pointer.Implements(stringerType) || t.PkgPath() == "image" {
 		return false
 	}
 	// "Number" is json.Number, which has the method String but is written as a number.
-	hasOwnJSON := plainjson.WritesItself(p) || t.Name() == "Number"
+	hasOwnJSON := plainjson.WritesItself(pointer) || t.Name() == "Number"
 	return !hasOwnJSON || !codec.IsStdPackage(t.PkgPath())
 }
 
 // stringSearch looks for a value with the method String.
 type stringSearch struct {
-	possible map[reflect.Type]bool
-	visited  map[openReference]bool
+	mayHoldByType map[reflect.Type]bool
+	visited       map[referenceKey]bool
 }
 
 // mayHold reports whether the values of a type can contain a value with the method String. For
 // recursive types it can err towards true.
 func (s stringSearch) mayHold(t reflect.Type) bool {
-	may, known := s.possible[t]
+	may, known := s.mayHoldByType[t]
 	if known {
 		return may
 	}
 	// Assume true while the type is being examined, which ends the recursion.
-	s.possible[t] = true
+	s.mayHoldByType[t] = true
 	switch k := t.Kind(); {
 	case k == reflect.Interface || showsString(t):
 		may = true
@@ -95,11 +104,12 @@ func (s stringSearch) mayHold(t reflect.Type) bool {
 			may = may || s.mayHold(f.Type)
 		}
 	}
-	s.possible[t] = may
+	s.mayHoldByType[t] = may
 	return may
 }
 
-func (s stringSearch) finds(v reflect.Value, depth int) bool {
+// contains reports whether v or one of its parts has the method String.
+func (s stringSearch) contains(v reflect.Value, depth int) bool {
 	if !v.IsValid() || depth > maxTextDepth || !s.mayHold(v.Type()) {
 		return false
 	}
@@ -115,25 +125,25 @@ func (s stringSearch) finds(v reflect.Value, depth int) bool {
 	}
 	switch v.Kind() {
 	case reflect.Pointer, reflect.Interface:
-		return s.finds(v.Elem(), depth+1)
+		return s.contains(v.Elem(), depth+1)
 	case reflect.Struct:
 		for i := range v.NumField() {
-			if s.finds(v.Field(i), depth+1) {
+			if s.contains(v.Field(i), depth+1) {
 				return true
 			}
 		}
 		return false
 	}
 	for key, element := range v.Seq2() {
-		if s.finds(key, depth+1) || s.finds(element, depth+1) {
+		if s.contains(key, depth+1) || s.contains(element, depth+1) {
 			return true
 		}
 	}
 	return false
 }
 
-func referenceOf(v reflect.Value) openReference {
-	ref := openReference{typ: v.Type(), addr: v.Pointer()}
+func referenceOf(v reflect.Value) referenceKey {
+	ref := referenceKey{typ: v.Type(), addr: v.Pointer()}
 	if v.Kind() == reflect.Slice {
 		ref.len = v.Len()
 	}
@@ -180,7 +190,7 @@ func (w *textWriter) showAccessible(v reflect.Value) error {
 	case t.PkgPath() == matrixPackage && pointer.MethodByName("Dims").IsValid() && pointer.MethodByName("At").IsValid():
 		return w.showMatrix(pointer)
 	case k == reflect.Func || k == reflect.Chan || k == reflect.UnsafePointer:
-		return w.standard(nil)
+		return w.encodeStandard(nil)
 	case isScalar(t) || plainjson.WritesItself(pointer.Type()):
 		return w.value(v, "")
 	case k == reflect.Struct:
@@ -195,7 +205,7 @@ func (w *textWriter) showAccessible(v reflect.Value) error {
 // before String.
 func textOf(v reflect.Value) (text string, ok bool) {
 	switch pointer := v.Addr(); {
-	case pointer.Type().Implements(errorerType):
+	case pointer.Type().Implements(errorType):
 		return pointer.Interface().(error).Error(), true
 	case showsString(v.Type()):
 		return pointer.Interface().(fmt.Stringer).String(), true
@@ -207,24 +217,24 @@ func textOf(v reflect.Value) (text string, ok bool) {
 func (w *textWriter) showReference(v reflect.Value) error {
 	switch {
 	case v.IsNil():
-		return w.standard(nil)
+		return w.encodeStandard(nil)
 	case v.Kind() == reflect.Interface:
 		return w.show(v.Elem(), "")
 	}
 	ref := referenceOf(v)
-	if steps, ok := w.open[ref]; ok {
+	if steps, ok := w.ancestors[ref]; ok {
 		w.out = append(plainjson.AppendText(append(w.out, `{"$ref":`...), strings.Join(w.path[:steps], "")), '}')
 		return nil
 	}
-	w.open[ref] = len(w.path)
-	defer delete(w.open, ref)
+	w.ancestors[ref] = len(w.path)
+	defer delete(w.ancestors, ref)
 	switch {
 	case v.Kind() == reflect.Pointer:
 		return w.show(v.Elem(), "")
 	case v.Kind() == reflect.Map:
 		return w.showMap(v)
 	case v.Type().Elem().Kind() == reflect.Uint8 && !showsString(v.Type().Elem()):
-		return w.standard(v.Interface())
+		return w.encodeStandard(v.Interface())
 	}
 	return w.showList(v.Len(), func(i int) error { return w.show(v.Index(i), "["+strconv.Itoa(i)+"]") })
 }
@@ -287,16 +297,11 @@ func (w *textWriter) fieldsOf(t reflect.Type) []Field[reflect.Type] {
 	}
 	for _, f := range reflect.VisibleFields(t) {
 		declared := jsonfields.Declared[reflect.Type]{Name: f.Name, Tag: string(f.Tag), Embedded: f.Anonymous, Type: f.Type}
-		known, _, _ := jsonfields.Read(declared, forJSON(reflectShape))
-		if known.Fate == jsonfields.Shown || token.IsExported(f.Name) || f.Name == "_" {
+		jsonField, _, _ := jsonfields.Read(declared, forJSON(reflectShape))
+		if jsonField.Fate == jsonfields.Shown || token.IsExported(f.Name) || f.Name == "_" {
 			continue
 		}
-		name := f.Name
-		taken[name]++
-		if taken[name] > 1 {
-			name += "#" + strconv.Itoa(taken[name])
-		}
-		fields = append(fields, Field[reflect.Type]{Name: name, Path: f.Index})
+		fields = append(fields, Field[reflect.Type]{Name: claimName(taken, f.Name), Path: f.Index})
 	}
 	slices.SortStableFunc(fields, func(a, b Field[reflect.Type]) int { return slices.Compare(a.Path, b.Path) })
 	w.shownFields[t] = fields
@@ -310,29 +315,30 @@ func (w *textWriter) showMap(v reflect.Value) error {
 		key, value reflect.Value
 		shown      string // JSON of the key
 	}
-	var list []entry
+	var entries []entry
 	// Write each key into a buffer of its own. A key that is an object or a list cannot be the key
 	// of a JSON object, so it makes the map a list of pairs.
-	before, pairs := w.out, false
+	outer, asPairs := w.out, false
 	for key, value := range v.Seq2() {
 		w.out = nil
 		err := w.show(key, "")
 		shown := string(w.out)
-		w.out = before
+		w.out = outer
 		if err != nil {
 			return err
 		}
-		list, pairs = append(list, entry{key, value, shown}), pairs || shown[0] == '{' || shown[0] == '['
+		entries = append(entries, entry{key: key, value: value, shown: shown})
+		asPairs = asPairs || shown[0] == '{' || shown[0] == '['
 	}
-	slices.SortFunc(list, func(a, b entry) int { return cmp.Or(compareNumbers(a.key, b.key), strings.Compare(a.shown, b.shown)) })
-	brackets, after := "{}", ","
-	if pairs {
-		brackets, after = "[]", "],"
+	slices.SortFunc(entries, func(a, b entry) int { return cmp.Or(compareNumbers(a.key, b.key), strings.Compare(a.shown, b.shown)) })
+	brackets, entryEnd := "{}", ","
+	if asPairs {
+		brackets, entryEnd = "[]", "],"
 	}
 	w.out = append(w.out, brackets[0])
-	for _, e := range list {
+	for _, e := range entries {
 		switch {
-		case pairs:
+		case asPairs:
 			w.out = append(w.out, "["+e.shown+","...)
 		case e.shown[0] == '"':
 			w.out = append(w.out, e.shown+":"...)
@@ -342,7 +348,7 @@ func (w *textWriter) showMap(v reflect.Value) error {
 		if err := w.show(e.value, "["+e.shown+"]"); err != nil {
 			return err
 		}
-		w.out = append(w.out, after...)
+		w.out = append(w.out, entryEnd...)
 	}
 	w.end(brackets[1])
 	return nil

@@ -14,6 +14,10 @@
 // the target of pointers or slices, or a map. A plan (codec.Plan) describes a type. A sample is a
 // unit of which only the types matter. An opaque value has an encoding of its own, as a time does.
 //
+// A parameter typ of type int is the number of a type in the header. The kinds of types
+// (codec.Kind) are compared by their order: Bool, the signed and unsigned integers up to Uintptr,
+// the floats, the complex numbers and String are basic, and all other kinds follow.
+//
 // # Invariants
 //
 //   - Marshal returns the complete JSON or an error. Where encoding/json accepts the value, the

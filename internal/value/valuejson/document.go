@@ -13,9 +13,11 @@ import (
 	"farm/internal/value/codec"
 )
 
-// Document is a valid JSON text. A unit has its objects in breadth-first order, so a reader must be
-// able to step over an array or object and return to it later. That is all that a Document records:
-// numbers, strings and keys take no memory.
+// Document is a valid JSON text, with an index of its arrays and objects. The codec encodes values
+// breadth-first, so a Builder must be able to step over an array or object and return to it later.
+// The index records only what that needs: numbers, strings and keys take no memory.
+//
+// Parse checks the text and fills the index. All later methods rely on a valid text.
 type Document struct {
 	text       []byte
 	containers []container // in the order of their opening brackets
@@ -42,23 +44,24 @@ func Parse(text []byte) *Document {
 	if len(text) > math.MaxInt32 {
 		panic(&codec.LimitError{What: "MaxBytes", Limit: math.MaxInt32, Got: len(text)})
 	}
-	t := &Document{text: text}
-	start := t.skipSpace(0)
-	end := t.checkValue(start, 0)
-	if end == invalid || t.skipSpace(end) != len(text) {
+	doc := &Document{text: text}
+	start := doc.skipSpace(0)
+	end := doc.checkValue(start, 0)
+	if end == invalid || doc.skipSpace(end) != len(text) {
 		jsonFail("$", "%v", syntaxError(text))
 	}
-	t.Root = Node{start: int32(start), end: int32(end)}
-	return t
+	doc.Root = Node{start: int32(start), end: int32(end)}
+	return doc
 }
 
 // ParseFromGo is Parse for a text that a JSON method has written.
 func ParseFromGo(text []byte) *Document {
-	t := Parse(text)
-	t.fromGo = true
-	return t
+	doc := Parse(text)
+	doc.fromGo = true
+	return doc
 }
 
+// syntaxError lets encoding/json describe the mistake in an invalid text.
 func syntaxError(text []byte) error {
 	var v json.RawMessage
 	err := json.Unmarshal(text, &v)
@@ -73,77 +76,79 @@ func syntaxError(text []byte) error {
 const invalid = -1
 
 // byteAt returns the byte at an offset, or 0 at the end of the text.
-func (t *Document) byteAt(i int) byte {
-	if i < len(t.text) {
-		return t.text[i]
+func (d *Document) byteAt(i int) byte {
+	if i < len(d.text) {
+		return d.text[i]
 	}
 	return 0
 }
 
 // checkValue returns the offset after the value at offset i.
-func (t *Document) checkValue(i, depth int) int {
-	switch t.byteAt(i) {
+func (d *Document) checkValue(i, depth int) int {
+	switch d.byteAt(i) {
 	case '"':
-		return t.checkString(i)
+		return d.checkString(i)
 	case '[':
-		return t.checkContainer(i, depth+1, ']')
+		return d.checkContainer(i, depth+1, ']')
 	case '{':
-		return t.checkContainer(i, depth+1, '}')
+		return d.checkContainer(i, depth+1, '}')
 	case 't':
-		return t.checkWord(i, "true")
+		return d.checkWord(i, "true")
 	case 'f':
-		return t.checkWord(i, "false")
+		return d.checkWord(i, "false")
 	case 'n':
-		return t.checkWord(i, "null")
+		return d.checkWord(i, "null")
 	}
-	return t.checkNumber(i)
+	return d.checkNumber(i)
 }
 
-func (t *Document) checkContainer(i, depth int, closing byte) int {
+// checkContainer returns the offset after the array or object at offset i, and adds it to the
+// index.
+func (d *Document) checkContainer(i, depth int, closing byte) int {
 	if depth > codec.MaxJSONDepth {
 		return invalid
 	}
-	number, count := len(t.containers), 0
-	t.containers = append(codec.GrowTwice(t.containers), container{})
-	i = t.skipSpace(i + 1)
-	for more := t.byteAt(i) != closing; more; {
+	number, count := len(d.containers), 0
+	d.containers = append(codec.GrowTwice(d.containers), container{})
+	i = d.skipSpace(i + 1)
+	for more := d.byteAt(i) != closing; more; {
 		isKey := closing == '}' && count%2 == 0
-		if isKey && t.byteAt(i) != '"' {
+		if isKey && d.byteAt(i) != '"' {
 			return invalid
 		}
-		i = t.checkValue(i, depth)
+		i = d.checkValue(i, depth)
 		if i == invalid {
 			return invalid
 		}
 		count++
-		i = t.skipSpace(i)
+		i = d.skipSpace(i)
 		separator := byte(',')
 		if isKey {
 			separator = ':'
 		}
-		switch c := t.byteAt(i); {
+		switch c := d.byteAt(i); {
 		case c == separator:
-			i = t.skipSpace(i + 1)
+			i = d.skipSpace(i + 1)
 		case c == closing && !isKey:
 			more = false
 		default:
 			return invalid
 		}
 	}
-	t.containers[number] = container{end: int32(i + 1), next: int32(len(t.containers)), count: int32(count)}
+	d.containers[number] = container{end: int32(i + 1), next: int32(len(d.containers)), count: int32(count)}
 	return i + 1
 }
 
-func (t *Document) checkWord(i int, word string) int {
-	if !bytes.HasPrefix(t.text[i:], []byte(word)) {
+func (d *Document) checkWord(i int, word string) int {
+	if !bytes.HasPrefix(d.text[i:], []byte(word)) {
 		return invalid
 	}
 	return i + len(word)
 }
 
-func (t *Document) checkString(i int) int {
+func (d *Document) checkString(i int) int {
 	const hexDigits = 4
-	text := t.text
+	text := d.text
 	for i++; i < len(text); i++ {
 		switch c := text[i]; {
 		case c == '"':
@@ -152,7 +157,7 @@ func (t *Document) checkString(i int) int {
 			return invalid
 		case c == '\\':
 			i++
-			switch t.byteAt(i) {
+			switch d.byteAt(i) {
 			case '"', '\\', '/', 'b', 'f', 'n', 'r', 't': // a complete escape
 			case 'u':
 				if _, err := strconv.ParseUint(string(text[i+1:min(i+1+hexDigits, len(text))]), 16, 16); err != nil {
@@ -167,30 +172,30 @@ func (t *Document) checkString(i int) int {
 	return invalid
 }
 
-func (t *Document) checkNumber(i int) int {
-	if t.byteAt(i) == '-' {
+func (d *Document) checkNumber(i int) int {
+	if d.byteAt(i) == '-' {
 		i++
 	}
-	if t.byteAt(i) == '0' {
+	if d.byteAt(i) == '0' {
 		i++
 	} else {
-		i = t.checkDigits(i)
+		i = d.checkDigits(i)
 	}
-	if i != invalid && t.byteAt(i) == '.' {
-		i = t.checkDigits(i + 1)
+	if i != invalid && d.byteAt(i) == '.' {
+		i = d.checkDigits(i + 1)
 	}
-	if i == invalid || (t.byteAt(i) != 'e' && t.byteAt(i) != 'E') {
+	if i == invalid || (d.byteAt(i) != 'e' && d.byteAt(i) != 'E') {
 		return i
 	}
-	if sign := t.byteAt(i + 1); sign == '+' || sign == '-' {
+	if sign := d.byteAt(i + 1); sign == '+' || sign == '-' {
 		i++
 	}
-	return t.checkDigits(i + 1)
+	return d.checkDigits(i + 1)
 }
 
 // checkDigits returns the offset after one or more digits.
-func (t *Document) checkDigits(start int) int {
-	i, text := start, t.text
+func (d *Document) checkDigits(start int) int {
+	i, text := start, d.text
 	for i < len(text) && text[i]-'0' <= 9 { // a byte below '0' wraps around
 		i++
 	}
@@ -205,40 +210,40 @@ var (
 	endsLiteral = [256]bool{' ': true, '\t': true, '\r': true, '\n': true, ',': true, ']': true, '}': true}
 )
 
-func (t *Document) skipSpace(i int) int {
-	for i < len(t.text) && isSpace[t.text[i]] {
+func (d *Document) skipSpace(i int) int {
+	for i < len(d.text) && isSpace[d.text[i]] {
 		i++
 	}
 	return i
 }
 
 // count returns the number of children of an array or object.
-func (t *Document) count(n Node) int { return int(t.containers[n.container].count) }
+func (d *Document) count(node Node) int { return int(d.containers[node.container].count) }
 
 // each yields the elements of an array, or the keys and values of an object in turn.
-func (t *Document) each(n Node) iter.Seq2[int, Node] {
+func (d *Document) each(node Node) iter.Seq2[int, Node] {
 	return func(yield func(int, Node) bool) {
-		at, next := int(n.start), n.container+1
-		for i := range t.count(n) {
+		offset, container := int(node.start), node.container+1
+		for i := range d.count(node) {
 			var child Node
-			child, next = t.nodeAfter(at, next)
+			child, container = d.nodeAfter(offset, container)
 			if !yield(i, child) {
 				return
 			}
-			at = int(child.end)
+			offset = int(child.end)
 		}
 	}
 }
 
-// nodeAfter returns the node that follows the next bracket, comma or colon, and the number of the
-// container after that node.
-func (t *Document) nodeAfter(at int, container int32) (n Node, next int32) {
-	i, text := t.skipSpace(t.skipSpace(at)+1), t.text
-	n = Node{start: int32(i), container: container}
+// nodeAfter returns the node that follows the next bracket, comma or colon. container is the number
+// of the first container after the offset, and next is that of the first one after the node.
+func (d *Document) nodeAfter(offset int, container int32) (node Node, next int32) {
+	i, text := d.skipSpace(d.skipSpace(offset)+1), d.text
+	node = Node{start: int32(i), container: container}
 	switch text[i] {
 	case '[', '{':
-		n.end = t.containers[container].end
-		return n, t.containers[container].next
+		node.end = d.containers[container].end
+		return node, d.containers[container].next
 	case '"':
 		for i++; text[i] != '"'; i++ {
 			if text[i] == '\\' {
@@ -251,15 +256,15 @@ func (t *Document) nodeAfter(at int, container int32) (n Node, next int32) {
 			i++
 		}
 	}
-	n.end = int32(i)
-	return n, container
+	node.end = int32(i)
+	return node, container
 }
 
 // members yields the keys and values of an object.
-func (t *Document) members(n Node) iter.Seq2[Node, Node] {
+func (d *Document) members(node Node) iter.Seq2[Node, Node] {
 	return func(yield func(Node, Node) bool) {
 		var key Node
-		for i, child := range t.each(n) {
+		for i, child := range d.each(node) {
 			if i%2 == 0 {
 				key = child
 			} else if !yield(key, child) {
@@ -269,36 +274,38 @@ func (t *Document) members(n Node) iter.Seq2[Node, Node] {
 	}
 }
 
-// children returns the nodes that each yields.
-func (t *Document) children(n Node) []Node {
-	out := codec.Grow([]Node(nil), t.count(n))
-	for _, child := range t.each(n) {
+// children returns the elements of an array, or the keys and values of an object in turn.
+func (d *Document) children(node Node) []Node {
+	out := codec.Grow([]Node(nil), d.count(node))
+	for _, child := range d.each(node) {
 		out = append(out, child)
 	}
 	return out
 }
 
 // raw returns the text of a value.
-func (t *Document) raw(n Node) []byte { return t.text[n.start:n.end] }
+func (d *Document) raw(node Node) []byte { return d.text[node.start:node.end] }
 
 // FirstByte returns the first byte of a value, which shows its kind: n t f " [ { - or a digit.
-func (t *Document) FirstByte(n Node) byte { return t.text[n.start] }
+func (d *Document) FirstByte(node Node) byte { return d.text[node.start] }
 
-// IsNull reports whether node n is null.
-func (t *Document) IsNull(n Node) bool { return t.FirstByte(n) == 'n' }
+// IsNull reports whether the node is null.
+func (d *Document) IsNull(node Node) bool { return d.FirstByte(node) == 'n' }
 
-// IsNumber reports whether node n is a number.
-func (t *Document) IsNumber(n Node) bool {
-	c := t.FirstByte(n)
-	return c == '-' || '0' <= c && c <= '9'
+// IsNumber reports whether the node is a number.
+func (d *Document) IsNumber(node Node) bool {
+	c := d.FirstByte(node)
+	return c == '-' || isDigit(c)
 }
 
+func isDigit(c byte) bool { return '0' <= c && c <= '9' }
+
 // Text returns the content of a JSON string.
-func (t *Document) Text(n Node) string { return string(t.textBytes(n)) }
+func (d *Document) Text(node Node) string { return string(d.textBytes(node)) }
 
 // textBytes is like Text. The result can share the memory of the document.
-func (t *Document) textBytes(n Node) []byte {
-	raw := t.raw(n)
+func (d *Document) textBytes(node Node) []byte {
+	raw := d.raw(node)
 	if plain := raw[1 : len(raw)-1]; bytes.IndexByte(plain, '\\') < 0 && utf8.Valid(plain) {
 		return plain
 	}
@@ -310,27 +317,44 @@ func (t *Document) textBytes(n Node) []byte {
 	return []byte(s)
 }
 
+// describe returns a description of a JSON value for error messages.
+func (d *Document) describe(node Node) string {
+	switch d.FirstByte(node) {
+	case 'n':
+		return "null"
+	case 't', 'f':
+		return "a bool"
+	case '"':
+		return "a string"
+	case '[':
+		return "an array"
+	case '{':
+		return "an object"
+	}
+	return "the number " + Shorten(string(d.raw(node)))
+}
+
 // path returns the path of a value, for example "$.names[2]".
-func (t *Document) path(n Node) string {
+func (d *Document) path(node Node) string {
 	b := []byte("$")
-	// Descend from the root, each time into the child that contains n.
-	for at := t.Root; at.start < n.start; {
+	// Descend from the root, each time into the child that contains node.
+	for parent := d.Root; parent.start < node.start; {
 		var key Node
-		isArray := t.FirstByte(at) == '['
-		for i, child := range t.each(at) {
+		isArray := d.FirstByte(parent) == '['
+		for i, child := range d.each(parent) {
 			if !isArray && i%2 == 0 {
 				key = child
 				continue
 			}
-			if child.end <= n.start {
+			if child.end <= node.start { // the child lies before the node
 				continue
 			}
 			if isArray {
 				b = append(strconv.AppendInt(append(b, '['), int64(i), 10), ']')
 			} else {
-				b = append(append(b, '.'), t.textBytes(key)...)
+				b = append(append(b, '.'), d.textBytes(key)...)
 			}
-			at = child
+			parent = child
 			break
 		}
 	}

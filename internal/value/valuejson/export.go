@@ -3,7 +3,6 @@ package valuejson
 import (
 	"cmp"
 	"encoding/json"
-	"errors"
 	"go/token"
 	"reflect"
 	"slices"
@@ -15,6 +14,11 @@ import (
 	"farm/internal/base/text/plainjson"
 	"farm/internal/value/codec"
 )
+
+// This file writes a variable for a data file, and finds its losses: whatever the file lacks, or
+// shows in another form. The Writer of marshal.go walks the value. If it has an exporter, it calls
+// exportValue for each value and exportField for each field, and keeps the exporter's steps up to
+// date, which tell the row and the column of a loss.
 
 // ExportOptions are the options of Export. The zero value is valid.
 type ExportOptions struct {
@@ -87,42 +91,42 @@ const maxLossPlaces = 100
 //
 // The error is a *codec.CycleError, a *codec.LimitError or a *codec.CorruptError.
 func Export(data []byte, index int, opt ExportOptions) (Exported, error) {
-	if whole, err := export(data, index, opt, true); err == nil && !whole.NeedsCell {
+	const withUnexported, onlyExported = true, false
+	if whole, err := export(data, index, opt, withUnexported); err == nil && !whole.NeedsCell {
 		return whole, nil
 	}
-	return export(data, index, opt, false)
+	return export(data, index, opt, onlyExported)
 }
 
 func export(data []byte, index int, opt ExportOptions, unexported bool) (Exported, error) {
-	limits := MarshalOptions{Methods: opt.Methods, Result: true, Unexported: unexported}.withDefaults()
-	w := &Writer{Options: limits, export: newExporter(opt)}
-	j, err := w.write(data, index)
-	if _, large := errors.AsType[*codec.LimitError](err); large || errors.Is(err, errMaybeCycle) {
-		// Repeat with cycle detection, which the field open turns on, and which is slower.
-		w = &Writer{Options: limits, export: newExporter(opt), open: map[valueKey]int{}}
-		j, err = w.write(data, index)
+	options := MarshalOptions{Methods: opt.Methods, Result: true, Unexported: unexported}.withDefaults()
+	w := &Writer{Options: options, export: newExporter(opt)}
+	out, err := w.write(data, index)
+	if mayBeCycle(err) { // repeat with cycle detection, which is slower
+		w = &Writer{Options: options, export: newExporter(opt), ancestors: map[valueKey]int{}}
+		out, err = w.write(data, index)
 	}
 	if err != nil {
 		return Exported{}, err
 	}
-	e := w.export
-	if e.needsJSONMethod {
-		j = nil
+	exp := w.export
+	if exp.needsJSONMethod {
+		out = nil
 	}
-	needsCell := e.needsJSONMethod || e.needsError
-	return Exported{JSON: j, Losses: e.own.list, HasUnexported: unexported, NeedsCell: needsCell, CellLosses: e.ofCell.list}, nil
+	needsCell := exp.needsJSONMethod || exp.needsErrorMethod
+	return Exported{JSON: out, Losses: exp.losses.list, HasUnexported: unexported, NeedsCell: needsCell, CellLosses: exp.cellLosses.list}, nil
 }
 
 // exporter is the state that a Writer has for Export.
 type exporter struct {
 	ExportOptions
-	steps       []exportStep // one for each level of the writer
-	interfaces  int          // number of interfaces around the current value
-	types       map[int]*exportedType
-	own, ofCell lossList   // the losses of this JSON, and those that the JSON from a cell would have
-	rows        *rowWriter // nil unless the output is for Rows
+	steps              []exportStep // one for each level of the writer
+	interfaceDepth     int          // number of interfaces around the current value
+	types              map[int]*exportedType
+	losses, cellLosses lossList   // the losses of this JSON, and those that the JSON from a cell would have
+	rows               *rowWriter // nil unless the output is for Rows
 
-	needsJSONMethod, needsError bool
+	needsJSONMethod, needsErrorMethod bool
 }
 
 func newExporter(opt ExportOptions) *exporter {
@@ -139,18 +143,18 @@ type exportStep struct {
 // lossList has different losses, in the order of their first occurrence.
 type lossList struct {
 	list   []Loss
-	has    map[Loss]bool
-	places [lossKindCount]int
+	seen   map[Loss]bool
+	places [lossKindCount]int // the number of losses of each kind
 }
 
 func (l *lossList) add(loss Loss) {
-	if l.has[loss] || l.places[loss.Kind] > maxLossPlaces {
+	if l.seen[loss] || l.places[loss.Kind] > maxLossPlaces {
 		return
 	}
-	if l.has == nil {
-		l.has = map[Loss]bool{}
+	if l.seen == nil {
+		l.seen = map[Loss]bool{}
 	}
-	l.has[loss] = true
+	l.seen[loss] = true
 	l.places[loss.Kind]++
 	if l.places[loss.Kind] > maxLossPlaces {
 		loss.Place = "…"
@@ -158,12 +162,12 @@ func (l *lossList) add(loss Loss) {
 	l.list = append(l.list, loss)
 }
 
-// at sets the step to the part that the writer writes next.
-func (e *exporter) at(s exportStep) { e.steps[len(e.steps)-1] = s }
+// setStep sets the step to the part that the writer writes next.
+func (e *exporter) setStep(s exportStep) { e.steps[len(e.steps)-1] = s }
 
-// inRow returns the steps from the row to the current value. It drops the steps through pointers,
-// and a first step that selects the row.
-func (e *exporter) inRow() []exportStep {
+// stepsInRow returns the steps from the row to the current value. It drops the steps through
+// pointers, and a first step that selects the row.
+func (e *exporter) stepsInRow() []exportStep {
 	steps := slices.DeleteFunc(slices.Clone(e.steps), func(s exportStep) bool { return s.kind == codec.Invalid })
 	if len(steps) == 0 {
 		return nil
@@ -174,10 +178,11 @@ func (e *exporter) inRow() []exportStep {
 	return steps
 }
 
-// place returns the Place of the current value, or of one of its fields.
+// place returns the Loss.Place of the current value, or of one of its fields. The first step in a
+// row selects the column. Of the further steps, only the fields of structs count.
 func (e *exporter) place(field string) string {
 	var names []string
-	for i, s := range e.inRow() {
+	for i, s := range e.stepsInRow() {
 		switch {
 		case s.kind == codec.Struct, s.kind == codec.Map && i == 0:
 			names = append(names, s.name)
@@ -193,38 +198,40 @@ func (e *exporter) place(field string) string {
 	return cmp.Or(strings.Join(names, "."), "value")
 }
 
-// lose records a loss of the current value, or of one of its fields, that occurs whoever writes the
-// JSON.
-func (e *exporter) lose(k LossKind, field string) {
-	loss := Loss{k, e.place(field)}
-	e.own.add(loss)
-	e.ofCell.add(loss)
+// addLoss records a loss of the current value, or of one of its fields, both for this JSON and for
+// the JSON that a cell would write.
+func (e *exporter) addLoss(kind LossKind, field string) {
+	loss := Loss{kind, e.place(field)}
+	e.losses.add(loss)
+	e.cellLosses.add(loss)
 }
 
-// atKey sets the step to an entry of a map. isRepeated means that the entry before it has the same
-// key.
-func (e *exporter) atKey(key string, isRepeated bool) {
-	isRepeated = isRepeated && key != leftToMethod // placeholders are equal, but their keys need not be
-	e.at(exportStep{kind: codec.Map, name: strings.ToValidUTF8(key, "\ufffd")})
+// setKeyStep sets the step to an entry of a map. isRepeated means that the entry before it has the
+// same key.
+func (e *exporter) setKeyStep(key string, isRepeated bool) {
+	isRepeated = isRepeated && key != methodPlaceholder // placeholders are equal, but their keys need not be
+	e.setStep(exportStep{kind: codec.Map, name: strings.ToValidUTF8(key, "\ufffd")})
 	isValid := utf8.ValidString(key)
 	if isValid && !isRepeated {
 		return
 	}
-	field, isRow := "", len(e.inRow()) == 0
+	// If each entry is a row, its key is in the column "key", where it may repeat.
+	isRow := len(e.stepsInRow()) == 0
+	field := ""
 	if isRow {
 		field = "key"
 	}
 	if !isValid {
-		e.lose(LostBytes, field)
+		e.addLoss(LostBytes, field)
 	}
 	if isRepeated && !isRow {
-		e.lose(LostKey, "")
+		e.addLoss(LostKey, "")
 	}
 }
 
 // exportedType caches the properties of a type.
 type exportedType struct {
-	hasText bool
+	hasText bool              // the type has the method String or Error
 	lost    []lostField       // the fields that Display shows and JSON lacks
 	columns map[string]string // for the fields whose columns have another name than they have in JSON
 }
@@ -235,50 +242,51 @@ type lostField struct {
 	loss Loss
 }
 
-func (w *Writer) exportedType(t int) *exportedType {
-	e, d := w.export, &w.Descs[t]
-	if known := e.types[t]; known != nil {
+// exportedType returns the cached properties of a type.
+func (w *Writer) exportedType(typ int) *exportedType {
+	exp, desc := w.export, &w.Descs[typ]
+	if known := exp.types[typ]; known != nil {
 		return known
 	}
-	name, _, _ := strings.Cut(d.Name, "[")
-	x := &exportedType{hasText: e.HasText != nil && name != "" && d.Kind != codec.Interface && e.HasText(d.Pkg, name)}
-	e.types[t] = x
-	if d.Kind != codec.Struct {
-		return x
+	name := withoutTypeArguments(desc.Name)
+	info := &exportedType{hasText: exp.HasText != nil && name != "" && desc.Kind != codec.Interface && exp.HasText(desc.Pkg, name)}
+	exp.types[typ] = info
+	if desc.Kind != codec.Struct {
+		return info
 	}
 	var written []Field[int]
-	for _, f := range w.typeInfo(t).fields {
+	for _, f := range w.typeInfo(typ).fields {
 		written = append(written, f.Field)
 	}
-	x.columns = w.columnNames(t, written)
-	for _, f := range w.withPrivateFields(t, slices.Clone(written)) {
+	info.columns = w.columnNames(typ, written)
+	for _, f := range w.withPrivateFields(typ, slices.Clone(written)) {
 		if slices.ContainsFunc(written, func(other Field[int]) bool { return other.Name == f.Name }) {
 			continue
 		}
-		field, kind := w.fieldAt(t, f.Path), LostSameName
+		field, kind := w.fieldAt(typ, f.Path), LostSameName
 		switch {
 		case w.Descs[w.pointee(f.Type)].Pkg == "sync", jsonfields.IsSkipped(reflect.StructTag(field.Tag)):
-			continue
+			continue // nobody misses a lock, or a field that its tag leaves out
 		case !token.IsExported(field.Name):
 			kind = LostPrivate
 		case field.Embedded && hasDisplay(&w.Descs[w.pointee(field.Type)]):
 			kind = LostEmbedded
 		}
-		x.lost = append(x.lost, lostField{f, Loss{kind, field.Name}})
+		info.lost = append(info.lost, lostField{f, Loss{kind, field.Name}})
 	}
-	return x
+	return info
 }
 
 // columnNames returns the names of the columns that tags give the fields of a struct. It leaves out
 // those that several fields claim.
-func (w *Writer) columnNames(t int, fields []Field[int]) map[string]string {
+func (w *Writer) columnNames(typ int, fields []Field[int]) map[string]string {
 	if w.export.Column == nil {
 		return nil
 	}
 	columns, claims := map[string]string{}, map[string]int{}
 	for _, f := range fields {
 		claims[f.Name]++
-		if column := w.export.Column(w.fieldAt(t, f.Path).Tag); column != "" && column != f.Name {
+		if column := w.export.Column(w.fieldAt(typ, f.Path).Tag); column != "" && column != f.Name {
 			columns[f.Name] = column
 			claims[column]++
 		}
@@ -292,57 +300,58 @@ func (w *Writer) columnNames(t int, fields []Field[int]) map[string]string {
 }
 
 // pointee returns the target of a pointer type, and any other type itself.
-func (w *Writer) pointee(t int) int {
-	if d := &w.Descs[t]; d.Kind == codec.Pointer {
-		return d.Elem
+func (w *Writer) pointee(typ int) int {
+	if desc := &w.Descs[typ]; desc.Kind == codec.Pointer {
+		return desc.Elem
 	}
-	return t
+	return typ
 }
 
 // fieldAt returns the field of a struct type at a path through embedded structs.
-func (w *Writer) fieldAt(t int, path []int) (f codec.FieldDesc) {
+func (w *Writer) fieldAt(typ int, path []int) (f codec.FieldDesc) {
 	for _, i := range path {
-		f = w.Descs[w.pointee(t)].Fields[i]
-		t = f.Type
+		f = w.Descs[w.pointee(typ)].Fields[i]
+		typ = f.Type
 	}
 	return f
 }
 
 // exportValue records the losses of the value at the current offset. It does not visit the parts.
 // It writes the value and reports true if Export has a form of its own for it.
-func (w *Writer) exportValue(t int, addressable bool) bool {
-	e, d := w.export, &w.Descs[t]
-	if e.rows != nil && w.rowValue(t) {
+func (w *Writer) exportValue(typ int, addressable bool) bool {
+	exp, desc := w.export, &w.Descs[typ]
+	if exp.rows != nil && w.rowValue(typ) {
 		return true
 	}
-	if d.Kind == codec.String || isBuilder(d) {
+	if desc.Kind == codec.String || isBuilder(desc) {
 		begin := w.Offset
-		if !utf8.Valid(w.Bytes(w.Count(1))) {
-			e.lose(LostBytes, "")
+		if !utf8.Valid(w.readBlob()) {
+			exp.addLoss(LostBytes, "")
 		}
 		w.Offset = begin
 	}
-	if d.Pkg == matrixPackage && w.displayValue(t) {
-		e.ofCell.add(Loss{LostContent, e.place("")})
+	if desc.Pkg == matrixPackage && w.displayValue(typ) {
+		exp.cellLosses.add(Loss{LostContent, exp.place("")}) // a cell would write the matrix as {}
 		return true
 	}
-	if w.hasOwnForm(t, addressable) {
+	if w.hasOwnForm(typ, addressable) {
 		return false
 	}
-	x := w.exportedType(t)
-	switch isComposite := d.Kind > codec.String && d.Kind != codec.Opaque; {
-	case d.Pkg == "time" && d.Name == "Duration":
-		e.lose(LostDuration, "")
-	case !x.hasText: // it has neither String nor Error
-	case isComposite && len(e.inRow()) == 0: // the columns show more than one text
-	default:
-		e.lose(LostText, "")
+	info := w.exportedType(typ)
+	if desc.Pkg == "time" && desc.Name == "Duration" {
+		exp.addLoss(LostDuration, "")
+	} else if info.hasText {
+		// A composite row loses nothing, because its columns show more than one text would.
+		isComposite := desc.Kind > codec.String && desc.Kind != codec.Opaque
+		if !isComposite || len(exp.stepsInRow()) > 0 {
+			exp.addLoss(LostText, "")
+		}
 	}
 	begin := w.Offset
-	for _, f := range x.lost {
-		isEmpty := !w.SeekField(t, begin, f.Path) || w.ReadsZero(f.Type, false)
+	for _, f := range info.lost {
+		isEmpty := !w.SeekField(typ, begin, f.Path) || w.ReadsZero(f.Type, keepSign)
 		if f.loss.Kind != LostPrivate || !isEmpty {
-			e.lose(f.loss.Kind, f.loss.Place)
+			exp.addLoss(f.loss.Kind, f.loss.Place)
 		}
 	}
 	w.Offset = begin
@@ -351,89 +360,91 @@ func (w *Writer) exportValue(t int, addressable bool) bool {
 
 // hasOwnForm reports whether the JSON of a result shows a value in a form of its own, such as the
 // output of a method or the text of an error, instead of its fields or its basic value.
-func (w *Writer) hasOwnForm(t int, addressable bool) bool {
-	d, info := &w.Descs[t], w.typeInfo(t)
-	isEmptied := (d.Kind == codec.Struct || d.Kind == codec.Opaque) && !info.hasExported
-	addressable = addressable || isEmptied
+func (w *Writer) hasOwnForm(typ int, addressable bool) bool {
+	desc, info := &w.Descs[typ], w.typeInfo(typ)
+	isFieldless := (desc.Kind == codec.Struct || desc.Kind == codec.Opaque) && !info.hasExported
+	addressable = addressable || isFieldless
 	switch {
 	case info.special:
-		return d.Pkg == "encoding/json" || w.hasMethod(t, addressable, "MarshalJSON") || w.hasMethod(t, addressable, "MarshalText")
-	case d.Kind == codec.Opaque && codec.StdTypes[d.Pkg+"."+d.Name] == nil:
+		return desc.Pkg == "encoding/json" || w.hasMarshalMethod(typ, addressable)
+	case desc.Kind == codec.Opaque && codec.StdTypes[desc.Pkg+"."+desc.Name] == nil:
 		return true
 	}
-	return isEmptied && d.Pkg != matrixPackage && (hasDisplay(d) || w.isError(t))
+	return isFieldless && desc.Pkg != matrixPackage && (hasDisplay(desc) || w.isError(typ))
 }
 
-// exportField is Writer.field for Export and Rows. t is the type of the struct.
-func (w *Writer) exportField(t int, f jsonFieldInfo, addressable bool) bool {
-	e := w.export
-	column, isRenamed := w.exportedType(t).columns[f.Name]
-	e.at(exportStep{kind: codec.Struct, name: cmp.Or(column, f.Name)})
+// exportField is Writer.field for Export and Rows. typ is the type of the struct.
+func (w *Writer) exportField(typ int, f jsonFieldInfo, addressable bool) bool {
+	exp := w.export
+	column, isRenamed := w.exportedType(typ).columns[f.Name]
+	exp.setStep(exportStep{kind: codec.Struct, name: cmp.Or(column, f.Name)})
 	// Rows ignores the options of tags. Outside interfaces, Export leaves the columns to its
 	// caller.
-	if e.rows != nil {
+	if exp.rows != nil {
 		f.OmitEmpty, f.OmitZero, f.Quoted = false, false, false
-	} else if e.interfaces == 0 {
+	} else if exp.interfaceDepth == 0 {
 		return w.field(&f, addressable)
 	}
 	if isRenamed {
-		f.text = string(plainjson.AppendText(nil, column)) + ":"
+		f.keyText = string(plainjson.AppendText(nil, column)) + ":"
 	}
-	isColumn := func() bool { return e.Table && len(e.inRow()) == 1 }
+	// Write a zero that the tag omits in a column, because an empty table cell would misrepresent
+	// it.
+	isColumn := func() bool { return exp.Table && len(exp.stepsInRow()) == 1 }
 	if w.omits(&f) && w.zeroIsValue(f.Type) && isColumn() {
 		f.OmitEmpty, f.OmitZero = false, false
-		e.own.add(Loss{LostOmission, e.place("")})
-		e.ofCell.add(Loss{LostZero, e.place("")})
+		exp.losses.add(Loss{LostOmission, exp.place("")})
+		exp.cellLosses.add(Loss{LostZero, exp.place("")})
 	}
 	return w.field(&f, addressable)
 }
 
-// zeroIsValue reports whether an empty cell would misrepresent the zero value of a type. An empty
-// cell suits nil, an empty text, list or map, and a value that calls itself zero, such as the zero
-// time.
-func (w *Writer) zeroIsValue(t int) bool {
-	k := w.Descs[t].Kind
+// zeroIsValue reports whether an empty table cell would misrepresent the zero value of a type. An
+// empty table cell suits nil, an empty text, list or map, and a value that calls itself zero, such
+// as the zero time.
+func (w *Writer) zeroIsValue(typ int) bool {
+	k := w.Descs[typ].Kind
 	isComposite := k == codec.Struct || k == codec.Opaque || k == codec.Array
-	return k < codec.String || (isComposite && !w.hasMethod(t, true, "IsZero"))
+	return k < codec.String || (isComposite && !w.hasMethod(typ, isAddressable, "IsZero"))
 }
 
-// loseBesideEmbedded records the fields that a struct loses to the JSON method of the embedded
+// addLossesBesideEmbedded records the fields that a struct loses to the JSON method of the embedded
 // field at path.
-func (w *Writer) loseBesideEmbedded(t int, path []int) {
+func (w *Writer) addLossesBesideEmbedded(typ int, path []int) {
 	for _, embedded := range path {
-		fields := w.Descs[w.pointee(t)].Fields
+		fields := w.Descs[w.pointee(typ)].Fields
 		for i, f := range fields {
 			if i != embedded && f.Name != "_" && f.Tag != `json:"-"` {
-				w.export.lose(LostEmbedded, f.Name)
+				w.export.addLoss(LostEmbedded, f.Name)
 			}
 		}
-		t = fields[embedded].Type
+		typ = fields[embedded].Type
 	}
 }
 
 // needMethod handles a value whose JSON only a method of its type can write. Export and Rows record
 // that. For all other callers it panics with a *codec.MethodError.
 func (w *Writer) needMethod(typeName, method string) {
-	switch e := w.export; {
-	case e == nil:
+	switch exp := w.export; {
+	case exp == nil:
 		panic(&codec.MethodError{Type: typeName, Method: method})
-	case e.rows != nil: // no cell will write it
-		e.lose(LostContent, "")
+	case exp.rows != nil: // no cell will write it
+		exp.addLoss(LostContent, "")
 	case method == "Error":
-		e.needsError = true
-		e.own.add(Loss{LostContent, e.place("")})
+		exp.needsErrorMethod = true
+		exp.losses.add(Loss{LostContent, exp.place("")})
 	default:
-		e.needsJSONMethod = true
+		exp.needsJSONMethod = true
 	}
 }
 
-// leftToMethod stands for a value or key whose JSON only a method of a cell can give.
-const leftToMethod = "{}"
+// methodPlaceholder stands for a value or key whose JSON only a method of a cell can give.
+const methodPlaceholder = "{}"
 
-// leaveToMethod calls needMethod, and writes leftToMethod in place of the value at the current
+// leaveToMethod calls needMethod, and writes methodPlaceholder in place of the value at the current
 // offset.
-func (w *Writer) leaveToMethod(t int, method string) {
-	w.needMethod(w.typeName(t), method)
-	w.Skip(t, 0)
-	w.put(leftToMethod)
+func (w *Writer) leaveToMethod(typ int, method string) {
+	w.needMethod(w.typeName(typ), method)
+	w.Skip(typ, 0)
+	w.put(methodPlaceholder)
 }

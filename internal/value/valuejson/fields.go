@@ -5,6 +5,10 @@ import (
 	"farm/internal/value/codec"
 )
 
+// This file lists the fields that the JSON of a struct has. The package describes types in three
+// ways: as plans, as numbers in the header of a unit, and as reflect.Type. So the functions are
+// generic in that description T, and take a function that returns the Shape of a T.
+
 // Field is a struct field that encoding/json writes and reads. T identifies a type.
 type Field[T comparable] struct {
 	Name      string
@@ -15,9 +19,8 @@ type Field[T comparable] struct {
 	OmitZero  bool
 	Quoted    bool // the tag option "string" applies
 
-	// For an unexported field: its entry in Gaps, which records the fields that a JSON text lacks;
-	// a key for the field clears it.
-	fills *gap
+	// gap is set for an unexported field. It is the entry in Gaps that a key for the field clears.
+	gap *gap
 }
 
 // Shape has the properties of a type that Fields needs.

@@ -9,7 +9,6 @@ import (
 	"reflect"
 	"slices"
 	"strconv"
-	"strings"
 
 	"farm/internal/base/text/plainjson"
 	"farm/internal/value/codec"
@@ -21,15 +20,15 @@ import (
 // Other arrays and objects are []any and map[string]any.
 //
 // It returns a *JSONError for null and for an integer that does not fit an int.
-func InferJSON(j []byte) (data []byte, typ string, err error) {
+func InferJSON(text []byte) (data []byte, typ string, err error) {
 	defer codec.RecoverError(&err)
-	t := Parse(j)
-	if t.IsNull(t.Root) {
+	doc := Parse(text)
+	if doc.IsNull(doc.Root) {
 		return nil, "", &codec.JSONError{Path: "$", Reason: "null has no type"}
 	}
-	pl := t.InferType(t.Root)
-	b := Builder{JSON: t}
-	return b.Unit(pl.SingleTable()), pl.ID, nil
+	plan := doc.InferType(doc.Root)
+	b := Builder{JSON: doc}
+	return b.Unit(plan.SingleTable()), plan.ID, nil
 }
 
 // FromJSON encodes a JSON value as a unit with a single root. sample is another unit, and the value
@@ -40,8 +39,8 @@ func InferJSON(j []byte) (data []byte, typ string, err error) {
 // interface is a float64, or a json.Number if an integer would lose digits.
 //
 // The error is a *JSONError, or a *codec.CorruptError for sample.
-func FromJSON(sample []byte, index int, j []byte) (data []byte, err error) {
-	return ReadOptions{}.FromJSON(sample, index, j)
+func FromJSON(sample []byte, index int, text []byte) (data []byte, err error) {
+	return ReadOptions{}.FromJSON(sample, index, text)
 }
 
 // ReadOptions are the options for reading JSON. The zero value reads it as encoding/json does.
@@ -61,18 +60,18 @@ type ReadOptions struct {
 }
 
 // FromJSON is the function FromJSON with options.
-func (opt ReadOptions) FromJSON(sample []byte, index int, j []byte) (data []byte, err error) {
+func (opt ReadOptions) FromJSON(sample []byte, index int, text []byte) (data []byte, err error) {
 	defer codec.RecoverError(&err)
-	t := Parse(j)
-	pl, err := PlanOfSample(opt, sample, index)
+	doc := Parse(text)
+	plan, err := PlanOfSample(opt, sample, index)
 	if err != nil {
 		return nil, err
 	}
-	if t.IsNull(t.Root) && !AcceptsNull(pl.Kind) {
-		jsonFail("$", "null does not fit %s", DescribeType(pl))
+	if doc.IsNull(doc.Root) && !AcceptsNull(plan.Kind) {
+		jsonFail("$", "null does not fit %s", DescribeType(plan))
 	}
-	b := Builder{JSON: t, Options: opt}
-	data = b.Unit(pl.SingleTable())
+	b := Builder{JSON: doc, Options: opt}
+	data = b.Unit(plan.SingleTable())
 	// The builder compares keys by their bytes. Only the codec finds the keys that no Go map could
 	// hold: NaN, or 0 together with -0.
 	if b.hasFloatKeys {
@@ -84,15 +83,16 @@ func (opt ReadOptions) FromJSON(sample []byte, index int, j []byte) (data []byte
 	return data, err
 }
 
-// Header returns the static header, which describes the root's type, of the units that FromJSON and
-// gotypes.Mode.Convert make for a sample, or their *codec.MethodError.
+// Header returns the header that FromJSON and gotypes.Mode.Convert give the units that they make
+// for the first root of a sample. It describes the type of that root. Header returns a
+// *codec.MethodError if those functions would.
 func (opt ReadOptions) Header(sample []byte) (header []byte, err error) {
 	defer codec.RecoverError(&err)
-	pl, err := PlanOfSample(opt, sample, 0)
+	plan, err := PlanOfSample(opt, sample, 0)
 	if err != nil {
 		return nil, err
 	}
-	return pl.SingleTable().Header, nil
+	return plan.SingleTable().Header, nil
 }
 
 // PlanOfSample returns the type of a root. It reads only the header of the unit.
@@ -105,20 +105,20 @@ func PlanOfSample(opt ReadOptions, sample []byte, index int) (*codec.Plan, error
 	if err := opt.checkMethods(descs); err != nil {
 		return nil, err
 	}
-	m := codec.NewDescPlanner(&r, descs)
-	return m.PlanOf(roots[index]), nil
+	planner := codec.NewDescPlanner(&r, descs)
+	return planner.PlanOf(roots[index]), nil
 }
 
 // checkMethods returns a *codec.MethodError if one of the types has a method that reads its JSON.
 func (opt ReadOptions) checkMethods(descs []codec.TypeDesc) error {
-	for _, d := range descs {
-		if opt.Methods == nil || d.Name == "" || d.Pkg == "" || codec.IsStdPackage(d.Pkg) {
+	for _, desc := range descs {
+		if opt.Methods == nil || desc.Name == "" || desc.Pkg == "" || codec.IsStdPackage(desc.Pkg) {
 			continue
 		}
-		name, _, _ := strings.Cut(d.Name, "[")
+		name := withoutTypeArguments(desc.Name)
 		for _, method := range []string{"UnmarshalJSON", "UnmarshalText"} {
 			if opt.Methods(name, method) {
-				return &codec.MethodError{Type: d.Name, Method: method}
+				return &codec.MethodError{Type: desc.Name, Method: method}
 			}
 		}
 	}
@@ -127,28 +127,28 @@ func (opt ReadOptions) checkMethods(descs []codec.TypeDesc) error {
 
 // DecodeJSON sets v, an addressable value of static type typ, from JSON. It reads the JSON as
 // FromJSON does. The error is a *JSONError. After an error, v is unchanged.
-func DecodeJSON(typ types.Type, v reflect.Value, j []byte) error {
-	return ReadOptions{}.DecodeJSON(typ, v, j)
+func DecodeJSON(typ types.Type, v reflect.Value, text []byte) error {
+	return ReadOptions{}.DecodeJSON(typ, v, text)
 }
 
 // DecodeJSON is the function DecodeJSON with options.
-func (opt ReadOptions) DecodeJSON(typ types.Type, v reflect.Value, j []byte) (err error) {
+func (opt ReadOptions) DecodeJSON(typ types.Type, v reflect.Value, text []byte) (err error) {
 	if !v.CanAddr() {
 		return errors.New("value: DecodeJSON needs an addressable value")
 	}
 	defer codec.RecoverError(&err)
-	pl := codec.PlanOf(typ, v.Type())
-	if isPredeclared(pl) && setBasic(v, j) {
+	plan := codec.PlanOf(typ, v.Type())
+	if isPredeclared(plan) && setBasic(v, text) {
 		return nil
 	}
-	return opt.decodeThroughUnit(pl, typ, v, j)
+	return opt.decodeThroughUnit(plan, typ, v, text)
 }
 
-// decodeThroughUnit encodes JSON as a unit of type pl, and decodes that into v. It panics with a
-// *JSONError.
-func (opt ReadOptions) decodeThroughUnit(pl *codec.Plan, typ types.Type, v reflect.Value, j []byte) error {
-	b := Builder{JSON: Parse(j), Options: opt}
-	data := b.Unit(pl.SingleTable())
+// decodeThroughUnit encodes JSON as a unit of the plan's type, and decodes that into v. It panics
+// with a *JSONError.
+func (opt ReadOptions) decodeThroughUnit(plan *codec.Plan, typ types.Type, v reflect.Value, text []byte) error {
+	b := Builder{JSON: Parse(text), Options: opt}
+	data := b.Unit(plan.SingleTable())
 	// The unit is already in memory, so the limit only has to admit it.
 	lim := codec.Limits{MaxBytes: len(data) + 1}
 	return codec.Decode(data, []codec.Root{{Type: typ, Value: v}}, lim)
@@ -192,20 +192,20 @@ var (
 )
 
 // InferType returns the type of a variable for a JSON value.
-func (t *Document) InferType(n Node) *codec.Plan {
-	switch t.FirstByte(n) {
+func (d *Document) InferType(node Node) *codec.Plan {
+	switch d.FirstByte(node) {
 	case '[':
-		return SlicePlans[t.commonType(n)]
+		return SlicePlans[d.commonType(node)]
 	case '{':
-		return MapPlans[t.commonType(n)]
+		return MapPlans[d.commonType(node)]
 	}
-	return t.ScalarType(n)
+	return d.ScalarType(node)
 }
 
 // ScalarType returns the type for a value that is not an array or object. It returns any for
 // null, arrays and objects.
-func (t *Document) ScalarType(n Node) *codec.Plan {
-	switch t.FirstByte(n) {
+func (d *Document) ScalarType(node Node) *codec.Plan {
+	switch d.FirstByte(node) {
 	case 't', 'f':
 		return BoolPlan
 	case '"':
@@ -213,7 +213,7 @@ func (t *Document) ScalarType(n Node) *codec.Plan {
 	case 'n', '[', '{':
 		return AnyPlan
 	}
-	if isInteger(t.raw(n)) {
+	if isInteger(d.raw(node)) {
 		return IntPlan
 	}
 	return FloatPlan
@@ -221,8 +221,9 @@ func (t *Document) ScalarType(n Node) *codec.Plan {
 
 func isExponent(c byte) bool { return c == 'e' || c == 'E' }
 
-func isInteger(n []byte) bool {
-	for _, c := range n {
+// isInteger reports whether a JSON number has neither a fraction nor an exponent.
+func isInteger(number []byte) bool {
+	for _, c := range number {
 		if c == '.' || isExponent(c) {
 			return false
 		}
@@ -231,15 +232,16 @@ func isInteger(n []byte) bool {
 }
 
 // commonType returns the type of the elements of an array, or of the values of an object.
-func (t *Document) commonType(n Node) *codec.Plan {
+func (d *Document) commonType(node Node) *codec.Plan {
 	var common CommonScalar
-	isObject := t.FirstByte(n) == '{'
-	for i, child := range t.each(n) {
+	isObject := d.FirstByte(node) == '{'
+	for i, child := range d.each(node) {
 		if isObject && i%2 == 0 { // a key
 			continue
 		}
-		pl := t.ScalarType(child)
-		common.Add(pl, pl != IntPlan || t.FitsFloat(child))
+		plan := d.ScalarType(child)
+		fitsFloat := plan != IntPlan || d.FitsFloat(child)
+		common.Add(plan, fitsFloat)
 		if common.Found == AnyPlan {
 			break
 		}
@@ -250,18 +252,18 @@ func (t *Document) commonType(n Node) *codec.Plan {
 // CommonScalar finds the scalar type that all elements of a list have, or any. Integers and other
 // numbers together are float64 if that represents all integers exactly.
 type CommonScalar struct {
-	Found       *codec.Plan
-	losesDigits bool
+	Found       *codec.Plan // the common type so far; nil before the first element
+	losesDigits bool        // a float64 cannot hold some element
 }
 
 // Add records the type of an element, and whether a float64 holds its value.
-func (c *CommonScalar) Add(pl *codec.Plan, fitsFloat bool) {
-	isNumber := func(pl *codec.Plan) bool { return pl == IntPlan || pl == FloatPlan }
+func (c *CommonScalar) Add(plan *codec.Plan, fitsFloat bool) {
+	isNumber := func(plan *codec.Plan) bool { return plan == IntPlan || plan == FloatPlan }
 	c.losesDigits = c.losesDigits || !fitsFloat
 	switch {
-	case c.Found == nil || c.Found == pl:
-		c.Found = pl
-	case isNumber(c.Found) && isNumber(pl):
+	case c.Found == nil || c.Found == plan:
+		c.Found = plan
+	case isNumber(c.Found) && isNumber(plan):
 		c.Found = FloatPlan
 	default:
 		c.Found = AnyPlan
@@ -281,42 +283,44 @@ func (c *CommonScalar) Plan() *codec.Plan {
 // exactly its value. The rule is stricter for a text from ParseFromGo, which a JSON method will
 // read again: the float's JSON must also have the same digits. 2⁶⁰ is an exact float64, but its
 // JSON is rounded to 17 digits.
-func (t *Document) FitsFloat(n Node) bool {
-	text := t.raw(n)
-	if !t.fromGo || !isInteger(text) {
+func (d *Document) FitsFloat(node Node) bool {
+	text := d.raw(node)
+	if !d.fromGo || !isInteger(text) {
 		return exactFloat(text)
 	}
 	f, _ := strconv.ParseFloat(string(text), 64) // exactFloat notices an error
 	return exactFloat(text) && bytes.Equal(plainjson.AppendFloat(nil, f, 64), text)
 }
 
+// floatDigits is the number of digits up to which a float64 holds each integer.
+const floatDigits = 15
+
 // exactFloat reports whether a float64 represents an integer exactly. It also reports true for
 // numbers that are not integers.
-func exactFloat(n []byte) bool {
-	if !isInteger(n) || len(n) < 16 { // a float64 holds each integer of 15 digits
+func exactFloat(number []byte) bool {
+	if !isInteger(number) || len(number) <= floatDigits {
 		return true
 	}
-	f, err := strconv.ParseFloat(string(n), 64)
-	return err == nil && strconv.FormatFloat(f, 'f', 0, 64) == string(n)
+	f, err := strconv.ParseFloat(string(number), 64)
+	return err == nil && strconv.FormatFloat(f, 'f', 0, 64) == string(number)
 }
 
 // InterfaceType returns the type of a value in an interface. It is the type that encoding/json
 // chooses, or json.Number for a number that a float64 cannot represent.
-func (t *Document) InterfaceType(n Node) *codec.Plan {
-	switch c := t.FirstByte(n); {
+func (d *Document) InterfaceType(node Node) *codec.Plan {
+	switch c := d.FirstByte(node); {
 	case c == '[':
 		return SlicePlans[AnyPlan]
 	case c == '{':
 		return MapPlans[AnyPlan]
-	case !t.IsNumber(n):
-		return t.ScalarType(n)
+	case !d.IsNumber(node):
+		return d.ScalarType(node)
 	}
-	const alwaysFits = 15 // digits
 	// A short number needs no parsing, except for the stricter rule of FitsFloat.
-	if raw := t.raw(n); len(raw) <= alwaysFits && !slices.ContainsFunc(raw, isExponent) && !t.fromGo {
+	if raw := d.raw(node); len(raw) <= floatDigits && !slices.ContainsFunc(raw, isExponent) && !d.fromGo {
 		return FloatPlan
 	}
-	if _, err := strconv.ParseFloat(string(t.raw(n)), 64); err != nil || !t.FitsFloat(n) {
+	if _, err := strconv.ParseFloat(string(d.raw(node)), 64); err != nil || !d.FitsFloat(node) {
 		return NumberPlan
 	}
 	return FloatPlan

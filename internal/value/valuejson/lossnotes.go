@@ -5,6 +5,9 @@ import (
 	"strings"
 )
 
+// This file has the notes that tell a user about the losses of an export: what the data file lacks,
+// and what it shows in another form than farm displays.
+
 // lossFormat is the note about a kind of loss. The %s in its format stands for the places.
 type lossFormat struct {
 	kind   LossKind

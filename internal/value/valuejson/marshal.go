@@ -18,6 +18,16 @@ import (
 	"farm/internal/value/codec"
 )
 
+// This file has Writer, which reads the bytes of a unit and writes JSON. The method value handles
+// one value of any type, and the other methods follow it in this order: basic values, lists,
+// structs, references, maps, the test for exact JSON, types with JSON methods, and the tag options
+// that omit fields.
+//
+// Display, Export and Rows use the same walk, and change it through the fields display and export.
+//
+// Cycle detection is slow. So a first attempt runs without it, and gives up if the value is very
+// deep or large. A second attempt then tracks the ancestors of each value.
+
 // Marshal returns the root of a unit with the given index as JSON. The JSON is complete, and equals
 // the output of encoding/json without HTML escaping for the same value in compiled Go. Values that
 // encoding/json refuses have a notation of their own: NaN, infinities and complex numbers are
@@ -27,31 +37,30 @@ import (
 // The error is a *codec.CycleError, a *codec.LimitError, a *codec.MethodError or a
 // *codec.CorruptError.
 func Marshal(data []byte, index int, opt MarshalOptions) (json.RawMessage, error) {
-	if j, ok := marshalPlain(data); ok && index == 0 && !opt.Result && len(j) <= opt.withDefaults().MaxBytes {
-		return j, nil
+	if out, ok := marshalPlain(data); ok && index == 0 && !opt.Result && len(out) <= opt.withDefaults().MaxBytes {
+		return out, nil
 	}
-	j, _, err := marshal(data, index, opt)
-	return j, err
+	out, _, err := marshal(data, index, opt)
+	return out, err
 }
 
 // MarshalExact is Marshal that also reports whether the JSON is exact: decoding it into the same
 // type gives the same value. It is not exact if interfaces hold types, if several pointers have
 // the same target, or if fields have no JSON.
-func MarshalExact(data []byte, index int, opt MarshalOptions) (j json.RawMessage, exact bool, err error) {
-	j, w, err := marshal(data, index, opt)
-	return j, err == nil && w.exact(), err
+func MarshalExact(data []byte, index int, opt MarshalOptions) (out json.RawMessage, exact bool, err error) {
+	out, w, err := marshal(data, index, opt)
+	return out, err == nil && w.isExact(), err
 }
 
 // marshal returns the JSON of a root, and the writer with further results.
 func marshal(data []byte, index int, opt MarshalOptions) (json.RawMessage, *Writer, error) {
 	w := &Writer{Options: opt.withDefaults()}
-	j, err := w.write(data, index)
-	_, large := errors.AsType[*codec.LimitError](err)
-	if errors.Is(err, errMaybeCycle) || large { // repeat with cycle detection, which is slower
-		w = &Writer{Options: w.Options, open: map[valueKey]int{}}
-		j, err = w.write(data, index)
+	out, err := w.write(data, index)
+	if mayBeCycle(err) { // repeat with cycle detection, which is slower
+		w = &Writer{Options: w.Options, ancestors: map[valueKey]int{}}
+		out, err = w.write(data, index)
 	}
-	return j, w, err
+	return out, w, err
 }
 
 // MarshalOptions are the options of Marshal. The zero value is valid.
@@ -87,10 +96,27 @@ const cycleCheckDepth = 200
 // itself. The caller then writes the value again with cycle detection.
 var errMaybeCycle = &codec.CycleError{}
 
-// valueKey identifies a value in the data that is being written. A map has the typ -1, and its
-// object number as the offset. A slice has a negative len, which sets it apart from a pointer to
-// its first element.
+// mayBeCycle reports whether a cycle may have caused the error of a first attempt.
+func mayBeCycle(err error) bool {
+	_, tooLarge := errors.AsType[*codec.LimitError](err)
+	return tooLarge || errors.Is(err, errMaybeCycle)
+}
+
+// valueKey identifies a value of the unit for cycle detection. The negative numbers set maps and
+// slices apart from the targets of pointers.
 type valueKey struct{ typ, offset, len int }
+
+func keyOfPointee(typ, offset int) valueKey { return valueKey{typ: typ, offset: offset, len: 1} }
+
+func keyOfSlice(elem, offset, n int) valueKey {
+	return valueKey{typ: elem, offset: offset, len: -1 - n}
+}
+
+func keyOfMap(object int) valueKey { return valueKey{typ: -1, offset: object} }
+
+// The values of the parameters named addressable. As in encoding/json, only an addressable value
+// has the methods with pointer receivers.
+const isAddressable, notAddressable = true, false
 
 // Writer writes one root as JSON.
 type Writer struct {
@@ -101,22 +127,22 @@ type Writer struct {
 	depth        int
 	followedRefs int       // number of references followed
 	display      bool      // the output is for Display
-	export       *exporter // nil unless the output is for Export
+	export       *exporter // nil unless the output is for Export or Rows
 
 	// The following fields are set only during the second attempt, which reports the place of a
 	// cycle.
-	open map[valueKey]int // values being written → number of steps in path that lead there
-	path []string
+	ancestors map[valueKey]int // values being written → number of steps in path that lead there
+	path      []string         // steps from the root to the current value, such as ".name" and "[2]"
 
 	// A float64 above 2⁵³ and below this magnitude is written with all its digits.
 	AllDigitsBelow float64
 }
 
 // write returns the JSON of the root with the given index.
-func (w *Writer) write(data []byte, index int) (j json.RawMessage, err error) {
+func (w *Writer) write(data []byte, index int) (out json.RawMessage, err error) {
 	defer func() {
 		if err != nil {
-			j = nil
+			out = nil
 		}
 	}()
 	defer codec.RecoverError(&err)
@@ -128,13 +154,13 @@ func (w *Writer) write(data []byte, index int) (j json.RawMessage, err error) {
 	w.types = make([]*jsonTypeInfo, len(w.Descs))
 	w.out = make([]byte, 0, 64)
 	w.Offset = w.Objects[index].Offset
-	if w.open != nil {
-		w.open[valueKey{roots[index], w.Offset, 1}] = 0
+	if w.ancestors != nil {
+		w.ancestors[keyOfPointee(roots[index], w.Offset)] = 0
 	}
-	if d := &w.Descs[roots[index]]; d.Kind == codec.Interface && d.Name == "error" {
+	if desc := &w.Descs[roots[index]]; desc.Kind == codec.Interface && desc.Name == "error" {
 		w.errorText(roots[index])
 	} else {
-		w.value(roots[index], false)
+		w.value(roots[index], notAddressable)
 	}
 	if len(w.out) > w.Options.MaxBytes {
 		return nil, &codec.LimitError{What: "MaxBytes", Limit: w.Options.MaxBytes, Got: len(w.out)}
@@ -145,20 +171,33 @@ func (w *Writer) write(data []byte, index int) (j json.RawMessage, err error) {
 // errorText writes the text of an error that is a variable of its own. Most errors have no
 // exported fields, so encoding/json would write {}. root is the type number of the interface.
 func (w *Writer) errorText(root int) {
-	at := w.Offset
-	v := view{UnitReader: w.UnitReader, lim: ViewLimits{MaxDepth: codec.MaxJSONDepth, MaxBytes: w.Options.MaxBytes}, seen: map[shownPart]string{}}
-	if t, ok := v.InterfaceType(); ok {
-		v.show(t, "$", 0)
-		if v.out[0] == '"' && !(w.Options.Result && bytes.Contains(v.out, []byte(`\ufffd`))) {
+	begin := w.Offset
+	// A view shows the errors of the standard library as their text.
+	v := view{UnitReader: w.UnitReader, limits: ViewLimits{MaxDepth: codec.MaxJSONDepth, MaxBytes: w.Options.MaxBytes}, seen: map[shownPart]string{}}
+	if typ, ok := v.InterfaceType(); ok {
+		v.show(typ, "$", 0)
+		isText := v.out[0] == '"'
+		isRefused := w.Options.Result && bytes.Contains(v.out, []byte(`\ufffd`)) // not UTF-8
+		if isText && !isRefused {
 			w.out = append(w.out, v.out...)
 			return
 		}
 	}
-	w.Offset = at
-	w.value(root, false)
+	w.Offset = begin
+	w.value(root, notAddressable)
 }
 
 func (w *Writer) put(s string) { w.out = append(w.out, s...) }
+
+// readBlob reads a length and as many bytes, which is the encoding of a string or an opaque value.
+func (w *Writer) readBlob() []byte { return w.Bytes(w.Count(1)) }
+
+// checkSize panics with a *codec.LimitError if the output is too long.
+func (w *Writer) checkSize() {
+	if len(w.out) > w.Options.MaxBytes {
+		panic(&codec.LimitError{What: "MaxBytes", Limit: w.Options.MaxBytes, Got: len(w.out)})
+	}
+}
 
 // enter begins a level of nesting and adds an empty step to the path, which the caller sets.
 // leave ends the level.
@@ -168,7 +207,7 @@ func (w *Writer) enter() {
 		w.export.steps = append(w.export.steps, exportStep{})
 	}
 	switch {
-	case w.open != nil:
+	case w.ancestors != nil:
 		w.path = append(w.path, "")
 		if w.depth > codec.MaxJSONDepth {
 			panic(&codec.CycleError{Path: w.pathText(0)})
@@ -176,9 +215,7 @@ func (w *Writer) enter() {
 	case w.depth > cycleCheckDepth:
 		panic(errMaybeCycle)
 	}
-	if len(w.out) > w.Options.MaxBytes {
-		panic(&codec.LimitError{What: "MaxBytes", Limit: w.Options.MaxBytes, Got: len(w.out)})
-	}
+	w.checkSize()
 }
 
 func (w *Writer) leave() {
@@ -186,7 +223,7 @@ func (w *Writer) leave() {
 	if w.export != nil {
 		w.export.steps = w.export.steps[:w.depth]
 	}
-	if w.open != nil {
+	if w.ancestors != nil {
 		w.path = w.path[:len(w.path)-1]
 	}
 }
@@ -194,49 +231,49 @@ func (w *Writer) leave() {
 // pathText returns the first n steps of the path as text.
 func (w *Writer) pathText(n int) string { return "$" + strings.Join(w.path[:n], "") }
 
-// value writes the value of type t at the current offset and moves to its end. addressable
-// reports whether encoding/json would call methods with pointer receivers.
-func (w *Writer) value(t int, addressable bool) {
+// value writes the value of type typ at the current offset and moves to its end.
+func (w *Writer) value(typ int, addressable bool) {
 	w.out = codec.GrowBuffer(w.out, 0)
-	if w.export != nil && w.exportValue(t, addressable) {
+	if w.export != nil && w.exportValue(typ, addressable) {
 		return
 	}
-	d := &w.Descs[t]
-	switch d.Kind {
+	desc := &w.Descs[typ]
+	switch desc.Kind {
 	case codec.Bool, codec.Float32, codec.Float64, codec.String,
 		codec.Int, codec.Int8, codec.Int16, codec.Int32, codec.Int64,
 		codec.Uint, codec.Uint8, codec.Uint16, codec.Uint32, codec.Uint64, codec.Uintptr:
-		if dt := w.types[t]; dt == nil || dt.special {
-			if w.specialValue(t, addressable) {
-				return
-			}
+		info := w.types[typ]
+		mayBeSpecial := info == nil || info.special // saves a call for most values
+		if mayBeSpecial && w.specialValue(typ, addressable) {
+			return
 		}
-		w.basic(d)
+		w.basic(desc)
 		return
 	case codec.Complex64, codec.Complex128:
-		w.complex(d)
+		w.complex(desc)
 		return
 	}
 	showsAll := w.display || w.Options.Unexported
-	addressable = addressable || (showsAll && d.Kind == codec.Opaque) // people see the digits of a big.Int
-	if (showsAll && w.displayValue(t)) || w.specialValue(t, addressable) || (w.Options.Result && w.emptiedValue(t)) {
+	addressable = addressable || (showsAll && desc.Kind == codec.Opaque) // people see the digits of a big.Int
+	// Each of these methods writes the value if its type has a form of its own.
+	if (showsAll && w.displayValue(typ)) || w.specialValue(typ, addressable) || (w.Options.Result && w.fieldlessValue(typ)) {
 		return
 	}
-	switch d.Kind {
+	switch desc.Kind {
 	case codec.Opaque:
-		if codec.StdTypes[d.Pkg+"."+d.Name] == nil { // without the type, its JSON is unknown
-			w.leaveToMethod(t, "MarshalJSON")
+		if codec.StdTypes[desc.Pkg+"."+desc.Name] == nil { // without the type, its JSON is unknown
+			w.leaveToMethod(typ, "MarshalJSON")
 			return
 		}
-		w.Bytes(w.Count(1))
+		w.readBlob()
 		w.put("{}")
 		if w.Options.Gaps != nil {
-			w.Options.Gaps.open(gap{typeKey(w.Shape(t)), wholeValue})
+			w.Options.Gaps.record(gap{typeKey(w.Shape(typ)), wholeValue})
 		}
 	case codec.Array:
-		w.list(d.Elem, d.Len, addressable)
+		w.list(desc.Elem, desc.Len, addressable)
 	case codec.Struct:
-		w.object(t, addressable)
+		w.object(typ, addressable)
 	case codec.Interface:
 		if held, ok := w.InterfaceType(); ok {
 			w.heldValue(held)
@@ -246,25 +283,25 @@ func (w *Writer) value(t int, addressable bool) {
 	case codec.Function:
 		w.function()
 	case codec.Refused:
-		w.Fail("a value of type %s", d.Text)
+		w.Fail("a value of type %s", desc.Text)
 	default:
-		w.referenceTarget(d)
+		w.referenceTarget(desc)
 	}
 }
 
 // heldValue writes the value in an interface.
-func (w *Writer) heldValue(t int) {
+func (w *Writer) heldValue(typ int) {
 	if w.export == nil {
-		w.value(t, false)
+		w.value(typ, notAddressable)
 		return
 	}
-	w.export.interfaces++
-	w.value(t, false)
-	w.export.interfaces--
+	w.export.interfaceDepth++
+	w.value(typ, notAddressable)
+	w.export.interfaceDepth--
 }
 
-func (w *Writer) basic(d *codec.TypeDesc) {
-	switch d.Kind {
+func (w *Writer) basic(desc *codec.TypeDesc) {
+	switch desc.Kind {
 	case codec.Bool:
 		w.out = strconv.AppendBool(w.out, w.Bool())
 	case codec.Int8:
@@ -276,7 +313,7 @@ func (w *Writer) basic(d *codec.TypeDesc) {
 	case codec.Float64:
 		w.number(w.Float(codec.Float64), 64)
 	case codec.String:
-		text := w.checkText(w.Bytes(w.Count(1)))
+		text := w.checkText(w.readBlob())
 		w.out = plainjson.AppendText(codec.GrowBuffer(w.out, len(text)+len(text)/4), text) // with space for escapes
 	case codec.Int, codec.Int16, codec.Int32, codec.Int64:
 		w.out = strconv.AppendInt(w.out, w.Varint(), 10)
@@ -286,16 +323,16 @@ func (w *Writer) basic(d *codec.TypeDesc) {
 }
 
 func (w *Writer) number(f float64, bits int) {
-	if size := math.Abs(f); bits == 64 && size > 1<<53 && size < w.AllDigitsBelow {
+	if magnitude := math.Abs(f); bits == 64 && magnitude > 1<<53 && magnitude < w.AllDigitsBelow {
 		w.out = strconv.AppendFloat(w.out, f, 'f', 0, bits)
 		return
 	}
 	w.out = plainjson.AppendFloat(w.out, f, bits)
 }
 
-func (w *Writer) complex(d *codec.TypeDesc) {
+func (w *Writer) complex(desc *codec.TypeDesc) {
 	half, bits := codec.Float64, 128
-	if d.Kind == codec.Complex64 {
+	if desc.Kind == codec.Complex64 {
 		half, bits = codec.Float32, 64
 	}
 	re := w.Float(half)
@@ -312,10 +349,10 @@ func (w *Writer) function() {
 	w.out = append(plainjson.AppendText(w.out, name), '}')
 }
 
-// list writes n consecutive values of type t as an array.
-func (w *Writer) list(t, n int, addressable bool) {
+// list writes n consecutive values of type typ as an array.
+func (w *Writer) list(typ, n int, addressable bool) {
 	if w.takesRows() {
-		w.rowList(t, n)
+		w.rowList(typ, n)
 		return
 	}
 	w.enter()
@@ -324,31 +361,29 @@ func (w *Writer) list(t, n int, addressable bool) {
 		if i > 0 {
 			w.out = append(w.out, ',')
 		}
-		if w.open != nil {
+		if w.ancestors != nil {
 			w.path[len(w.path)-1] = "[" + strconv.Itoa(i) + "]"
 		}
 		if w.export != nil {
-			w.export.at(exportStep{kind: codec.Slice, index: i})
+			w.export.setStep(exportStep{kind: codec.Slice, index: i})
 		}
-		w.value(t, addressable)
-		if len(w.out) > w.Options.MaxBytes {
-			panic(&codec.LimitError{What: "MaxBytes", Limit: w.Options.MaxBytes, Got: len(w.out)})
-		}
+		w.value(typ, addressable)
+		w.checkSize()
 	}
 	w.out = append(w.out, ']')
 	w.leave()
 }
 
 // object writes a struct.
-func (w *Writer) object(t int, addressable bool) {
-	w.recordGaps(t, w.typeInfo(t).fields)
+func (w *Writer) object(typ int, addressable bool) {
+	w.recordGaps(typ, w.typeInfo(typ).fields)
 	w.enter()
 	w.put("{")
-	w.eachField(t, func(f *jsonFieldInfo) bool {
+	w.eachField(typ, func(f *jsonFieldInfo) bool {
 		if w.export != nil {
-			return w.exportField(t, *f, addressable || f.pointed)
+			return w.exportField(typ, *f, addressable || f.behindPointer)
 		}
-		return w.field(f, addressable || f.pointed)
+		return w.field(f, addressable || f.behindPointer)
 	})
 	w.out = append(w.out, '}')
 	w.leave()
@@ -356,16 +391,17 @@ func (w *Writer) object(t int, addressable bool) {
 
 // eachField calls visit for each field of a struct that its JSON can contain, and moves to the
 // end of the struct. visit reports whether it has moved to the end of the field.
-func (w *Writer) eachField(t int, visit func(f *jsonFieldInfo) bool) {
-	begin, d := w.Offset, &w.Descs[t]
+func (w *Writer) eachField(typ int, visit func(f *jsonFieldInfo) bool) {
+	begin, desc := w.Offset, &w.Descs[typ]
 	next := 0 // index of the field at the current offset
-	for i, fields := 0, w.typeInfo(t).fields; i < len(fields); i++ {
+	fields := w.typeInfo(typ).fields
+	for i := range fields {
 		f := &fields[i]
 		// A field of the struct itself is reached by skipping forward. A promoted field needs a
 		// seek.
 		if len(f.Path) == 1 {
 			for ; next < f.Path[0]; next++ {
-				w.Skip(d.Fields[next].Type, 0)
+				w.Skip(desc.Fields[next].Type, 0)
 			}
 			next++
 			if !visit(f) {
@@ -374,13 +410,13 @@ func (w *Writer) eachField(t int, visit func(f *jsonFieldInfo) bool) {
 			continue
 		}
 		here := w.Offset
-		if w.SeekField(t, begin, f.Path) {
+		if w.SeekField(typ, begin, f.Path) {
 			visit(f)
 		}
 		w.Offset = here
 	}
-	for ; next < len(d.Fields); next++ {
-		w.Skip(d.Fields[next].Type, 0)
+	for ; next < len(desc.Fields); next++ {
+		w.Skip(desc.Fields[next].Type, 0)
 	}
 }
 
@@ -393,8 +429,8 @@ func (w *Writer) field(f *jsonFieldInfo, addressable bool) bool {
 	if w.out[len(w.out)-1] != '{' {
 		w.out = append(w.out, ',')
 	}
-	w.out = append(w.out, f.text...)
-	if w.open != nil {
+	w.out = append(w.out, f.keyText...)
+	if w.ancestors != nil {
 		w.path[len(w.path)-1] = "." + f.Name
 	}
 	from := len(w.out)
@@ -404,47 +440,47 @@ func (w *Writer) field(f *jsonFieldInfo, addressable bool) bool {
 	}
 	// The tag option "string" puts the value in quotes. null stays, and "NaN" has its quotes
 	// already.
-	if text := string(w.out[from:]); text != "null" && !(f.float && text[0] == '"') {
+	if text := string(w.out[from:]); text != "null" && !(f.isFloat && text[0] == '"') {
 		w.out = plainjson.AppendText(w.out[:from], text)
 	}
 	return true
 }
 
-// SeekField moves to the field at path in the struct of type t at offset off. It reports false if
+// SeekField moves to the field at path in the struct of type typ at offset off. It reports false if
 // a nil pointer to an embedded struct is on the path.
-func (w *Writer) SeekField(t, off int, path []int) bool {
+func (w *Writer) SeekField(typ, off int, path []int) bool {
 	w.Offset = off
 	for _, i := range path {
-		if d := &w.Descs[t]; d.Kind == codec.Pointer {
-			r := w.ReadRef(d)
-			if r.Tag == codec.TagNil {
+		if desc := &w.Descs[typ]; desc.Kind == codec.Pointer {
+			ref := w.ReadRef(desc)
+			if ref.Tag == codec.TagNil {
 				return false
 			}
-			t = d.Elem
-			if r.Tag != codec.TagEmpty {
-				w.SeekPointee(d, r)
+			typ = desc.Elem
+			if ref.Tag != codec.TagEmpty {
+				w.SeekPointee(desc, ref)
 			}
 		}
-		fields := w.Descs[t].Fields
+		fields := w.Descs[typ].Fields
 		for _, f := range fields[:i] {
 			w.Skip(f.Type, 0)
 		}
-		t = fields[i].Type
+		typ = fields[i].Type
 	}
 	return true
 }
 
 // SeekPointee moves to the target of a pointer.
-func (w *Writer) SeekPointee(d *codec.TypeDesc, r codec.Reference) {
-	o := &w.Objects[r.Object]
-	t := o.Type
-	w.Offset = o.Offset
-	if r.Tag == codec.TagInterior {
-		t, _ = w.SeekRef(r)
-	} else if o.Form != codec.FormSingle {
+func (w *Writer) SeekPointee(desc *codec.TypeDesc, ref codec.Reference) {
+	object := &w.Objects[ref.Object]
+	targetType := object.Type
+	w.Offset = object.Offset
+	if ref.Tag == codec.TagInterior {
+		targetType, _ = w.SeekRef(ref)
+	} else if object.Form != codec.FormSingle {
 		w.Fail("a pointer to an array of objects")
 	}
-	if !w.sameEncoding(d.Elem, t) {
+	if !w.sameEncoding(desc.Elem, targetType) {
 		w.Fail("a pointer to a value of another type")
 	}
 }
@@ -458,174 +494,175 @@ func (w *Writer) sameEncoding(a, b int) bool {
 }
 
 // referenceTarget writes the target of a reference.
-func (w *Writer) referenceTarget(d *codec.TypeDesc) {
-	r := w.ReadRef(d)
-	behind := w.Offset
-	if r.Tag == codec.TagWhole || r.Tag == codec.TagInterior {
+func (w *Writer) referenceTarget(desc *codec.TypeDesc) {
+	ref := w.ReadRef(desc)
+	afterRef := w.Offset
+	if ref.Tag == codec.TagWhole || ref.Tag == codec.TagInterior {
 		w.followedRefs++
 	}
 	switch {
-	case r.Tag == codec.TagNil:
+	case ref.Tag == codec.TagNil:
 		w.put("null")
-	case r.Tag == codec.TagStd && (w.display || w.Options.Unexported || (w.Options.Result && isStdError(r.Name))):
-		w.out = plainjson.AppendText(w.out, stdText(r.Name))
-	case r.Tag == codec.TagStd: // an error or a time zone, which have no exported fields
+	case ref.Tag == codec.TagStd && (w.display || w.Options.Unexported || (w.Options.Result && isStdError(ref.Name))):
+		w.out = plainjson.AppendText(w.out, stdText(ref.Name))
+	case ref.Tag == codec.TagStd: // an error or a time zone, which have no exported fields
 		if w.export != nil {
-			w.export.lose(LostContent, "")
+			w.export.addLoss(LostContent, "")
 		}
 		w.put("{}")
-	case d.Kind == codec.Map:
-		w.withCycleCheck(valueKey{-1, r.Object, 0}, func() { w.mapObject(r.Object) })
-	case d.Kind == codec.Slice:
-		w.slice(d, r)
-	case d.Kind == codec.Pointer:
-		w.pointer(d, r)
+	case desc.Kind == codec.Map:
+		w.withCycleCheck(keyOfMap(ref.Object), func() { w.mapObject(ref.Object) })
+	case desc.Kind == codec.Slice:
+		w.slice(desc, ref)
+	case desc.Kind == codec.Pointer:
+		w.pointer(desc, ref)
 	default:
 		w.Fail("a reference of unknown kind")
 	}
-	w.Offset = behind
+	w.Offset = afterRef
 }
 
-// withCycleCheck writes the target of a reference. It panics with a *codec.CycleError if that value
-// is already being written.
-func (w *Writer) withCycleCheck(r valueKey, write func()) {
-	if w.open == nil {
+// withCycleCheck calls write for the target of a reference. If that value is already being written,
+// Display gets a {"$ref": path} instead, and all other callers a panic with a *codec.CycleError.
+func (w *Writer) withCycleCheck(key valueKey, write func()) {
+	if w.ancestors == nil {
 		write()
 		return
 	}
-	if to, there := w.open[r]; there && w.display {
-		w.out = append(plainjson.AppendText(append(w.out, `{"$ref":`...), w.pathText(to)), '}')
+	if steps, isCycle := w.ancestors[key]; isCycle {
+		if !w.display {
+			panic(&codec.CycleError{Path: w.pathText(len(w.path)), To: w.pathText(steps)})
+		}
+		w.out = append(plainjson.AppendText(append(w.out, `{"$ref":`...), w.pathText(steps)), '}')
 		return
-	} else if there {
-		panic(&codec.CycleError{Path: w.pathText(len(w.path)), To: w.pathText(to)})
 	}
-	w.open[r] = len(w.path)
+	w.ancestors[key] = len(w.path)
 	write()
-	delete(w.open, r)
+	delete(w.ancestors, key)
 }
 
-func (w *Writer) pointer(d *codec.TypeDesc, r codec.Reference) {
+func (w *Writer) pointer(desc *codec.TypeDesc, ref codec.Reference) {
 	w.enter()
 	defer w.leave()
-	if r.Tag == codec.TagEmpty {
-		if w.Descs[d.Elem].MinSize > 0 {
+	if ref.Tag == codec.TagEmpty {
+		if w.Descs[desc.Elem].MinSize > 0 {
 			w.Fail("a pointer to nothing")
 		}
-		w.value(d.Elem, true)
+		w.value(desc.Elem, isAddressable)
 		return
 	}
-	elem := &w.Descs[d.Elem]
-	if o := &w.Objects[r.Object]; elem.Kind == codec.Array && (o.Form == codec.FormArray || r.Tag == codec.TagInterior) {
-		w.arrayBehindPointer(d, r, elem)
+	elem := &w.Descs[desc.Elem]
+	if object := &w.Objects[ref.Object]; elem.Kind == codec.Array && (object.Form == codec.FormArray || ref.Tag == codec.TagInterior) {
+		w.arrayBehindPointer(desc, ref, elem)
 		return
 	}
-	w.SeekPointee(d, r)
-	w.withCycleCheck(valueKey{d.Elem, w.Offset, 1}, func() { w.value(d.Elem, true) })
+	w.SeekPointee(desc, ref)
+	w.withCycleCheck(keyOfPointee(desc.Elem, w.Offset), func() { w.value(desc.Elem, isAddressable) })
 }
 
 // arrayBehindPointer writes an array that a pointer refers to. The array can be a part of a
 // slice's memory.
-func (w *Writer) arrayBehindPointer(d *codec.TypeDesc, r codec.Reference, elem *codec.TypeDesc) {
-	o := &w.Objects[r.Object]
-	t, n := o.Type, o.Count
-	w.Offset = o.Offset
-	if r.Tag == codec.TagInterior {
-		t, n = w.SeekRef(r)
+func (w *Writer) arrayBehindPointer(desc *codec.TypeDesc, ref codec.Reference, array *codec.TypeDesc) {
+	object := &w.Objects[ref.Object]
+	targetType, available := object.Type, object.Count
+	w.Offset = object.Offset
+	if ref.Tag == codec.TagInterior {
+		targetType, available = w.SeekRef(ref)
 	}
 	// The reference leads to the array itself, or else to the first of its elements.
-	if (w.Descs[t].Kind == codec.Array && w.Descs[elem.Elem].Kind != codec.Array) || t == d.Elem {
-		w.withCycleCheck(valueKey{d.Elem, w.Offset, 1}, func() { w.value(d.Elem, true) })
+	if (w.Descs[targetType].Kind == codec.Array && w.Descs[array.Elem].Kind != codec.Array) || targetType == desc.Elem {
+		w.withCycleCheck(keyOfPointee(desc.Elem, w.Offset), func() { w.value(desc.Elem, isAddressable) })
 		return
 	}
-	if elem.Len > n || !w.sameEncoding(elem.Elem, t) {
-		w.Fail("an array of %d elements where there are %d", elem.Len, n)
+	if array.Len > available || !w.sameEncoding(array.Elem, targetType) {
+		w.Fail("an array of %d elements where there are %d", array.Len, available)
 	}
-	w.withCycleCheck(valueKey{d.Elem, w.Offset, 1}, func() { w.list(elem.Elem, elem.Len, true) })
+	w.withCycleCheck(keyOfPointee(desc.Elem, w.Offset), func() { w.list(array.Elem, array.Len, isAddressable) })
 }
 
-func (w *Writer) slice(d *codec.TypeDesc, r codec.Reference) {
-	elem := &w.Descs[d.Elem]
-	if r.Tag == codec.TagEmpty {
-		if elem.MinSize > 0 {
-			r.Len = 0
+func (w *Writer) slice(desc *codec.TypeDesc, ref codec.Reference) {
+	elem := &w.Descs[desc.Elem]
+	if ref.Tag == codec.TagEmpty {
+		if elem.MinSize > 0 { // only elements without a size can exist without memory
+			ref.Len = 0
 		}
-		w.elements(d.Elem, r.Len)
+		w.elements(desc.Elem, ref.Len)
 		return
 	}
-	o := &w.Objects[r.Object]
-	t, n := o.Type, o.Count
-	w.Offset = o.Offset
-	if r.Tag == codec.TagInterior {
-		t, n = w.SeekRef(r)
-	} else if o.Form != codec.FormArray {
+	object := &w.Objects[ref.Object]
+	targetType, available := object.Type, object.Count
+	w.Offset = object.Offset
+	if ref.Tag == codec.TagInterior {
+		targetType, available = w.SeekRef(ref)
+	} else if object.Form != codec.FormArray {
 		w.Fail("a slice of an object that is not an array")
 	}
-	if r.Len > n || !w.sameEncoding(d.Elem, t) {
-		w.Fail("a slice of %d elements where there are %d", r.Len, n)
+	if ref.Len > available || !w.sameEncoding(desc.Elem, targetType) {
+		w.Fail("a slice of %d elements where there are %d", ref.Len, available)
 	}
-	w.withCycleCheck(valueKey{d.Elem, w.Offset, -1 - r.Len}, func() { w.elements(d.Elem, r.Len) })
+	w.withCycleCheck(keyOfSlice(desc.Elem, w.Offset, ref.Len), func() { w.elements(desc.Elem, ref.Len) })
 }
 
 // elements writes the elements of a slice.
-func (w *Writer) elements(t, n int) {
-	isBytes := w.Descs[t].Kind == codec.Uint8 && !w.hasMethod(t, true, "MarshalJSON") && !w.hasMethod(t, true, "MarshalText")
+func (w *Writer) elements(typ, n int) {
+	isBytes := w.Descs[typ].Kind == codec.Uint8 && !w.hasMarshalMethod(typ, isAddressable)
 	if isBytes && !w.takesRows() {
 		w.put(`"`)
 		w.out = base64.StdEncoding.AppendEncode(codec.GrowBuffer(w.out, base64.StdEncoding.EncodedLen(n)), w.Bytes(n))
 		w.put(`"`)
 		return
 	}
-	w.list(t, n, true)
+	w.list(typ, n, isAddressable)
 }
 
 // jsonMapEntry is a map entry with its key as text.
 type jsonMapEntry struct {
-	key string
-	val int // offset of the value
+	key         string
+	valueOffset int
 }
 
-// mapObject writes a map as an object with sorted keys, or as a list of pairs.
-func (w *Writer) mapObject(obj int) {
-	o := &w.Objects[obj]
-	d := &w.Descs[o.Type]
-	w.Offset = o.Offset
-	keys, ok := w.KeyReader(d.Key)
+// mapObject writes the map that is the unit's object with this number, as a JSON object with sorted
+// keys or as a list of pairs.
+func (w *Writer) mapObject(number int) {
+	object := &w.Objects[number]
+	desc := &w.Descs[object.Type]
+	w.Offset = object.Offset
+	readKey, ok := w.KeyReader(desc.Key)
 	if !ok {
-		w.mapPairs(o, d)
+		w.mapPairs(object, desc)
 		return
 	}
-	entries := codec.Grow([]jsonMapEntry(nil), o.Count)[:o.Count]
+	entries := codec.Grow([]jsonMapEntry(nil), object.Count)[:object.Count]
 	for i := range entries {
-		entries[i].key = keys(d.Key)
-		entries[i].val = w.Offset
-		w.Skip(d.Elem, 0)
+		entries[i].key = readKey(desc.Key)
+		entries[i].valueOffset = w.Offset
+		w.Skip(desc.Elem, 0)
 	}
 	// As in encoding/json, integers and texts are sorted as texts. Bools, floats and complex
 	// numbers, which encoding/json refuses as keys, are sorted by their numbers where they have
 	// one.
-	if k := w.Descs[d.Key].Kind; k <= codec.Complex128 && (k == codec.Bool || k >= codec.Float32) {
+	if k := w.Descs[desc.Key].Kind; k == codec.Bool || (k >= codec.Float32 && k <= codec.Complex128) {
 		slices.SortStableFunc(entries, func(a, b jsonMapEntry) int { return compareNumericKeys(a.key, b.key) })
 	} else {
 		slices.SortStableFunc(entries, func(a, b jsonMapEntry) int { return strings.Compare(a.key, b.key) })
 	}
 	w.enter()
 	w.put("{")
-	for i, e := range entries {
+	for i, entry := range entries {
 		if i > 0 {
 			w.out = append(w.out, ',')
 		}
-		w.out = append(plainjson.AppendText(w.out, e.key), ':')
-		if w.open != nil {
-			w.path[len(w.path)-1] = "[" + strconv.Quote(e.key) + "]"
+		w.out = append(plainjson.AppendText(w.out, entry.key), ':')
+		if w.ancestors != nil {
+			w.path[len(w.path)-1] = "[" + strconv.Quote(entry.key) + "]"
 		}
 		if w.export != nil {
-			w.export.atKey(e.key, i > 0 && entries[i-1].key == e.key)
+			isRepeated := i > 0 && entries[i-1].key == entry.key
+			w.export.setKeyStep(entry.key, isRepeated)
 		}
-		w.Offset = e.val
-		w.value(d.Elem, false)
-		if len(w.out) > w.Options.MaxBytes {
-			panic(&codec.LimitError{What: "MaxBytes", Limit: w.Options.MaxBytes, Got: len(w.out)})
-		}
+		w.Offset = entry.valueOffset
+		w.value(desc.Elem, notAddressable)
+		w.checkSize()
 	}
 	w.put("}")
 	w.leave()
@@ -644,26 +681,26 @@ func compareNumericKeys(a, b string) int {
 	return strings.Compare(a, b)
 }
 
-// KeyReader returns a function that reads a map key of type t as text. It reports false if the
+// KeyReader returns a function that reads a map key of type typ as text. It reports false if the
 // keys have no text.
-func (w *Writer) KeyReader(t int) (read func(t int) string, ok bool) {
-	d := &w.Descs[t]
-	if d.Kind == codec.String {
-		return func(int) string { return string(w.checkText(w.Bytes(w.Count(1)))) }, true
+func (w *Writer) KeyReader(typ int) (read func(typ int) string, ok bool) {
+	desc := &w.Descs[typ]
+	if desc.Kind == codec.String {
+		return func(int) string { return string(w.checkText(w.readBlob())) }, true
 	}
-	if IsMarshaled(d) {
+	if IsMarshaled(desc) {
 		return func(int) string { return w.Text() }, true
 	}
-	if w.hasMethod(t, false, "MarshalText") {
+	if w.hasMethod(typ, notAddressable, "MarshalText") {
 		return w.keyByMethod, true
 	}
-	if d.Kind <= codec.Complex128 {
-		return func(t int) string {
+	if desc.Kind <= codec.Complex128 {
+		return func(typ int) string { // write the number or bool, and take it back from the output
 			from := len(w.out)
-			if d := &w.Descs[t]; d.Kind >= codec.Complex64 {
-				w.complex(d)
+			if desc := &w.Descs[typ]; desc.Kind >= codec.Complex64 {
+				w.complex(desc)
 			} else {
-				w.basic(d)
+				w.basic(desc)
 			}
 			key := strings.Trim(string(w.out[from:]), `"`)
 			w.out = w.out[:from]
@@ -674,22 +711,23 @@ func (w *Writer) KeyReader(t int) (read func(t int) string, ok bool) {
 }
 
 // keyByMethod reads a map key whose type has the method MarshalText.
-func (w *Writer) keyByMethod(t int) string {
-	from, behind := len(w.out), -1 // behind is the offset after a pointer, or -1 for other keys
-	if d := &w.Descs[t]; d.Kind == codec.Pointer {
-		r := w.ReadRef(d)
-		behind = w.Offset
-		if r.Tag == codec.TagNil {
+func (w *Writer) keyByMethod(typ int) string {
+	from := len(w.out)
+	afterRef := -1 // the offset after a pointer, or -1 for other keys
+	if desc := &w.Descs[typ]; desc.Kind == codec.Pointer {
+		ref := w.ReadRef(desc)
+		afterRef = w.Offset
+		if ref.Tag == codec.TagNil {
 			return ""
 		}
-		w.SeekPointee(d, r)
-		t = d.Elem
+		w.SeekPointee(desc, ref)
+		typ = desc.Elem
 	}
-	if !w.valueByMethod(t, true, "MarshalText") {
+	if !w.valueByMethod(typ, isAddressable, "MarshalText") {
 		w.Fail("a map key without text")
 	}
-	if behind >= 0 {
-		w.Offset = behind
+	if afterRef >= 0 {
+		w.Offset = afterRef
 	}
 	var key string
 	if err := json.Unmarshal(w.out[from:], &key); err != nil { // a number, such as a big.Int
@@ -700,23 +738,21 @@ func (w *Writer) keyByMethod(t int) string {
 }
 
 // mapPairs writes a map whose keys have no text as a list of [key, value].
-func (w *Writer) mapPairs(o *codec.UnitObject, d *codec.TypeDesc) {
+func (w *Writer) mapPairs(object *codec.UnitObject, desc *codec.TypeDesc) {
 	w.enter()
 	w.put("[")
-	for i := range o.Count {
+	for i := range object.Count {
 		if i > 0 {
 			w.put(",")
 		}
-		if w.open != nil {
+		if w.ancestors != nil {
 			w.path[len(w.path)-1] = "[" + strconv.Itoa(i) + "]"
 		}
 		w.put("[")
-		w.pairPart(d.Key, "column1")
+		w.pairPart(desc.Key, "column1")
 		w.put(",")
-		w.pairPart(d.Elem, "column2")
-		if len(w.out) > w.Options.MaxBytes {
-			panic(&codec.LimitError{What: "MaxBytes", Limit: w.Options.MaxBytes, Got: len(w.out)})
-		}
+		w.pairPart(desc.Elem, "column2")
+		w.checkSize()
 		w.put("]")
 	}
 	w.put("]")
@@ -725,32 +761,33 @@ func (w *Writer) mapPairs(o *codec.UnitObject, d *codec.TypeDesc) {
 
 // pairPart writes the key or the value of a pair. A table that has a row for each pair has the part
 // in a column.
-func (w *Writer) pairPart(t int, column string) {
+func (w *Writer) pairPart(typ int, column string) {
 	if w.export != nil {
-		w.export.at(exportStep{kind: codec.Map, name: column})
+		w.export.setStep(exportStep{kind: codec.Map, name: column})
 	}
-	w.value(t, false)
+	w.value(typ, notAddressable)
 }
 
-// exact reports whether the JSON contains the complete value.
-func (w *Writer) exact() bool {
+// isExact reports whether the JSON contains the complete value.
+func (w *Writer) isExact() bool {
 	// JSON loses references to a common object, and text that is not valid UTF-8. In a tree, each
 	// object but the root has one reference, so there are fewer references than objects.
 	if w.followedRefs >= len(w.Objects) || bytes.Contains(w.out, []byte(`\ufffd`)) {
 		return false
 	}
 	for i := range w.Descs {
-		d := &w.Descs[i]
+		desc := &w.Descs[i]
 		switch {
 		// The kinds after Interface are functions, channels, and opaque and refused types.
-		case d.Pkg == "encoding/json" || d.Kind >= codec.Interface || d.Kind == codec.UnsafePointer:
+		case desc.Pkg == "encoding/json" || desc.Kind >= codec.Interface || desc.Kind == codec.UnsafePointer:
 			return false
-		case d.Kind == codec.Map && w.Descs[d.Key].Kind != codec.String && w.Descs[d.Key].Kind > codec.Uintptr:
+		// Only keys that are bools, integers or strings are certain to come back from their texts.
+		case desc.Kind == codec.Map && w.Descs[desc.Key].Kind != codec.String && w.Descs[desc.Key].Kind > codec.Uintptr:
 			return false
-		case d.Kind == codec.Struct && !w.exactFields(i):
+		case desc.Kind == codec.Struct && !w.exactFields(i):
 			return false
 		// In JSON, null can mean a nil pointer, or a pointer to nil.
-		case d.Kind == codec.Pointer && slices.Contains([]codec.Kind{codec.Pointer, codec.Slice, codec.Map}, w.Descs[d.Elem].Kind):
+		case desc.Kind == codec.Pointer && slices.Contains([]codec.Kind{codec.Pointer, codec.Slice, codec.Map}, w.Descs[desc.Elem].Kind):
 			return false
 		}
 	}
@@ -758,9 +795,9 @@ func (w *Writer) exact() bool {
 }
 
 // exactFields reports whether the JSON of a struct type always contains all fields.
-func (w *Writer) exactFields(t int) bool {
-	fields := w.typeInfo(t).fields
-	return len(fields) == len(w.Descs[t].Fields) && !slices.ContainsFunc(fields, func(f jsonFieldInfo) bool {
+func (w *Writer) exactFields(typ int) bool {
+	fields := w.typeInfo(typ).fields
+	return len(fields) == len(w.Descs[typ].Fields) && !slices.ContainsFunc(fields, func(f jsonFieldInfo) bool {
 		k := w.Descs[f.Type].Kind
 		mayOmitData := (f.OmitEmpty || f.OmitZero) && k > codec.Uintptr && k != codec.String // -0 is omitted too
 		return len(f.Path) > 1 || mayOmitData
@@ -779,107 +816,108 @@ type jsonTypeInfo struct {
 // jsonFieldInfo is a field of a struct that its JSON can contain.
 type jsonFieldInfo struct {
 	Field[int]
-	text    string // name as JSON, followed by a colon
-	pointed bool   // the field is behind a pointer to an embedded struct
-	float   bool   // a number that can be written as a string, such as "NaN"
+	keyText       string // name as JSON, followed by a colon
+	behindPointer bool   // the field is behind a pointer to an embedded struct
+	isFloat       bool   // a number that can be written as a string, such as "NaN"
 }
 
 // Shape returns the shape of a type for Fields.
-func (w *Writer) Shape(t int) Shape[int] {
-	d := &w.Descs[t]
-	s := Shape[int]{kind: d.Kind, named: d.Name != "", pkg: d.Pkg, name: d.Name, elem: d.Elem}
-	for _, f := range d.Fields {
+func (w *Writer) Shape(typ int) Shape[int] {
+	desc := &w.Descs[typ]
+	s := Shape[int]{kind: desc.Kind, named: desc.Name != "", pkg: desc.Pkg, name: desc.Name, elem: desc.Elem}
+	for _, f := range desc.Fields {
 		s.fields = append(s.fields, structField[int](f))
 	}
 	return s
 }
 
 // typeInfo returns the cached properties of a type.
-func (w *Writer) typeInfo(t int) *jsonTypeInfo {
-	if dt := w.types[t]; dt != nil {
-		return dt
+func (w *Writer) typeInfo(typ int) *jsonTypeInfo {
+	if info := w.types[typ]; info != nil {
+		return info
 	}
-	dt := &jsonTypeInfo{}
-	w.types[t] = dt
-	d := &w.Descs[t]
-	dt.special = HoldsJSON(d) || w.hasMethod(t, true, "MarshalJSON") || w.hasMethod(t, true, "MarshalText")
-	if d.Kind != codec.Struct {
-		return dt
+	info := &jsonTypeInfo{}
+	w.types[typ] = info
+	desc := &w.Descs[typ]
+	info.special = HoldsJSON(desc) || w.hasMarshalMethod(typ, isAddressable)
+	if desc.Kind != codec.Struct {
+		return info
 	}
-	fields := Fields(t, w.Shape)
-	dt.hasExported = len(fields) > 0
+	fields := Fields(typ, w.Shape)
+	info.hasExported = len(fields) > 0
 	switch {
 	case w.display:
-		fields = w.withPrivateFields(t, fields)
+		fields = w.withPrivateFields(typ, fields)
 	case w.Options.Unexported:
-		fields = fieldsWithUnexported(t, w.Shape)
+		fields = fieldsWithUnexported(typ, w.Shape)
 	}
 	for _, f := range fields {
-		x := jsonFieldInfo{Field: f, text: string(plainjson.AppendText(nil, f.Name)) + ":"}
-		at := t
-		for _, i := range f.Path[:len(f.Path)-1] {
-			at = w.Descs[at].Fields[i].Type
-			if w.Descs[at].Kind == codec.Pointer {
-				x.pointed, at = true, w.Descs[at].Elem
-			}
-		}
-		x.Quoted = f.Quoted && !w.hasMethod(f.Type, true, "MarshalJSON") && !w.hasMethod(f.Type, true, "MarshalText")
-		in := &w.Descs[f.Type]
-		if in.Kind == codec.Pointer {
-			in = &w.Descs[in.Elem]
-		}
-		x.float = in.Kind == codec.Float32 || in.Kind == codec.Float64
-		dt.fields = append(dt.fields, x)
+		info.fields = append(info.fields, w.fieldInfo(typ, f))
 	}
-	return dt
+	return info
+}
+
+// fieldInfo returns the properties of a field of struct type typ.
+func (w *Writer) fieldInfo(typ int, f Field[int]) jsonFieldInfo {
+	field := jsonFieldInfo{Field: f, keyText: string(plainjson.AppendText(nil, f.Name)) + ":"}
+	for _, i := range f.Path[:len(f.Path)-1] { // the embedded structs on the way
+		embedded := w.Descs[typ].Fields[i].Type
+		field.behindPointer = field.behindPointer || w.Descs[embedded].Kind == codec.Pointer
+		typ = w.pointee(embedded)
+	}
+	field.Quoted = f.Quoted && !w.hasMarshalMethod(f.Type, isAddressable)
+	kind := w.Descs[w.pointee(f.Type)].Kind
+	field.isFloat = kind == codec.Float32 || kind == codec.Float64
+	return field
 }
 
 // specialValue writes a value whose type has JSON methods or belongs to package encoding/json. It
 // reports false for other types.
-func (w *Writer) specialValue(t int, addressable bool) bool {
-	if !w.typeInfo(t).special {
+func (w *Writer) specialValue(typ int, addressable bool) bool {
+	if !w.typeInfo(typ).special {
 		return false
 	}
-	d := &w.Descs[t]
-	if d.Pkg == "encoding/json" {
-		return w.jsonPackageValue(d)
+	desc := &w.Descs[typ]
+	if desc.Pkg == "encoding/json" {
+		return w.jsonPackageValue(desc)
 	}
-	return w.valueByMethod(t, addressable, "MarshalJSON") || w.valueByMethod(t, addressable, "MarshalText")
+	return w.valueByMethod(typ, addressable, "MarshalJSON") || w.valueByMethod(typ, addressable, "MarshalText")
 }
 
 // jsonPackageValue writes a json.Number or json.RawMessage. If encoding/json would refuse its
 // content, it writes a string.
-func (w *Writer) jsonPackageValue(d *codec.TypeDesc) bool {
-	if IsMarshaled(d) {
-		w.out = codec.AppendBytes(w.out, w.Bytes(w.Count(1)))
+func (w *Writer) jsonPackageValue(desc *codec.TypeDesc) bool {
+	if IsMarshaled(desc) {
+		w.out = codec.AppendBytes(w.out, w.readBlob())
 		return true
 	}
-	if d.Name == "Number" {
-		s := w.Text()
-		if s == "" {
-			s = "0"
+	if desc.Name == "Number" {
+		number := w.Text()
+		if number == "" {
+			number = "0"
 		}
-		if c := s[0]; (c == '-' || '0' <= c && c <= '9') && json.Valid([]byte(s)) && s[len(s)-1] > ' ' {
-			w.put(s)
+		if validNumber(number) {
+			w.put(number)
 		} else {
-			w.out = plainjson.AppendText(w.out, s)
+			w.out = plainjson.AppendText(w.out, number)
 		}
 		return true
 	}
-	r := w.ReadRef(d)
-	behind := w.Offset
-	defer func() { w.Offset = behind }()
-	if r.Tag == codec.TagNil {
+	// A json.RawMessage is a slice of bytes.
+	ref := w.ReadRef(desc)
+	afterRef := w.Offset
+	defer func() { w.Offset = afterRef }()
+	if ref.Tag == codec.TagNil {
 		w.put("null")
 		return true
 	}
 	var raw []byte
-	if r.Tag != codec.TagEmpty {
-		w.Offset = w.Objects[r.Object].Offset
-		if r.Tag == codec.TagInterior {
-			w.SeekRef(r)
+	if ref.Tag != codec.TagEmpty {
+		w.Offset = w.Objects[ref.Object].Offset
+		if ref.Tag == codec.TagInterior {
+			w.SeekRef(ref)
 		}
-		raw = w.Bytes(r.Len)
+		raw = w.Bytes(ref.Len)
 		codec.NeedMemory(2 * len(raw))
 	}
 	var b bytes.Buffer
@@ -891,47 +929,47 @@ func (w *Writer) jsonPackageValue(d *codec.TypeDesc) bool {
 	return true
 }
 
-// FindMethod finds a method of type t, declared by the type itself or by an embedded field. path
-// leads to the embedded field. own is false if a standard library type declares the method. If
-// pointer is set, methods with pointer receivers count too.
-func (w *Writer) FindMethod(t int, pointer bool, method string) (path []int, own, ok bool) {
-	type level struct {
-		typ     int
-		path    []int
-		pointer bool
+// FindMethod finds a method of type typ, declared by the type itself or by an embedded field. path
+// leads to the embedded field. byUser is false if a standard library type declares the method. If
+// addressable is set, methods with pointer receivers count too.
+func (w *Writer) FindMethod(typ int, addressable bool, method string) (path []int, byUser, ok bool) {
+	type candidate struct {
+		typ         int
+		path        []int
+		addressable bool
 	}
 	// Search level by level, as Go does. The shallowest method counts, and none if that level has
 	// two.
-	for next, depth := []level{{t, nil, pointer}}, 0; len(next) > 0 && depth < codec.MaxTypeDepth; depth++ {
-		var found []level
-		var after []level
-		for _, l := range next {
-			d := &w.Descs[l.typ]
-			if d.Kind == codec.Pointer && d.Name == "" {
-				l.typ, l.pointer = d.Elem, true
-				d = &w.Descs[l.typ]
-				if d.Kind == codec.Pointer || d.Kind == codec.Interface {
+	level := []candidate{{typ: typ, addressable: addressable}}
+	for depth := 0; len(level) > 0 && depth < codec.MaxTypeDepth; depth++ {
+		var found, nextLevel []candidate
+		for _, c := range level {
+			desc := &w.Descs[c.typ]
+			if desc.Kind == codec.Pointer && desc.Name == "" {
+				c.typ, c.addressable = desc.Elem, true
+				desc = &w.Descs[c.typ]
+				if desc.Kind == codec.Pointer || desc.Kind == codec.Interface {
 					continue
 				}
 			}
-			if w.declaresMethod(d, l.pointer, method) {
-				found = append(found, l)
+			if w.declaresMethod(desc, c.addressable, method) {
+				found = append(found, c)
 				continue
 			}
-			if d.Kind != codec.Struct {
+			if desc.Kind != codec.Struct {
 				continue
 			}
-			for i, f := range d.Fields {
+			for i, f := range desc.Fields {
 				if f.Embedded {
-					after = append(after, level{f.Type, append(slices.Clone(l.path), i), l.pointer})
+					nextLevel = append(nextLevel, candidate{typ: f.Type, path: append(slices.Clone(c.path), i), addressable: c.addressable})
 				}
 			}
 		}
 		if len(found) > 0 {
-			d := &w.Descs[found[0].typ]
-			return found[0].path, !codec.IsStdPackage(d.Pkg), len(found) == 1
+			desc := &w.Descs[found[0].typ]
+			return found[0].path, !codec.IsStdPackage(desc.Pkg), len(found) == 1
 		}
-		next = after
+		level = nextLevel
 	}
 	return nil, false, false
 }
@@ -942,100 +980,111 @@ var MethodTypes = map[string]reflect.Type{"MarshalJSON": reflect.TypeFor[json.Ma
 
 // declaresMethod reports whether a named type has a method that does not come from an embedded
 // field.
-func (w *Writer) declaresMethod(d *codec.TypeDesc, pointer bool, method string) bool {
-	if d.Name == "" || d.Pkg == "" {
+func (w *Writer) declaresMethod(desc *codec.TypeDesc, addressable bool, method string) bool {
+	if desc.Name == "" || desc.Pkg == "" {
 		return false
 	}
-	if !codec.IsStdPackage(d.Pkg) {
-		name, _, _ := strings.Cut(d.Name, "[")
+	if !codec.IsStdPackage(desc.Pkg) {
+		name := withoutTypeArguments(desc.Name)
 		return w.Options.Methods != nil && w.Options.Methods(name, method)
 	}
-	rt := codec.StdTypes[d.Pkg+"."+d.Name]
-	if rt == nil || d.Kind != codec.Opaque {
+	stdType := codec.StdTypes[desc.Pkg+"."+desc.Name]
+	if stdType == nil || desc.Kind != codec.Opaque {
 		return false
 	}
-	return rt.Implements(MethodTypes[method]) || (pointer && reflect.PointerTo(rt).Implements(MethodTypes[method]))
+	return stdType.Implements(MethodTypes[method]) || (addressable && reflect.PointerTo(stdType).Implements(MethodTypes[method]))
 }
 
-func (w *Writer) hasMethod(t int, pointer bool, method string) bool {
-	_, _, ok := w.FindMethod(t, pointer, method)
+func (w *Writer) hasMethod(typ int, addressable bool, method string) bool {
+	_, _, ok := w.FindMethod(typ, addressable, method)
 	return ok
+}
+
+func (w *Writer) hasMarshalMethod(typ int, addressable bool) bool {
+	return w.hasMethod(typ, addressable, "MarshalJSON") || w.hasMethod(typ, addressable, "MarshalText")
+}
+
+// withoutTypeArguments returns "List" for the name "List[int]".
+func withoutTypeArguments(typeName string) string {
+	name, _, _ := strings.Cut(typeName, "[")
+	return name
 }
 
 // valueByMethod writes a value with its type's method. A nil pointer is null. It reports false if
 // the type does not have the method.
-func (w *Writer) valueByMethod(t int, addressable bool, method string) bool {
-	path, own, ok := w.FindMethod(t, addressable, method)
+func (w *Writer) valueByMethod(typ int, addressable bool, method string) bool {
+	path, byUser, ok := w.FindMethod(typ, addressable, method)
 	if !ok {
 		return false
 	}
-	begin, d := w.Offset, &w.Descs[t]
-	if d.Kind == codec.Pointer && w.ReadRef(d).Tag == codec.TagNil {
+	begin, desc := w.Offset, &w.Descs[typ]
+	if desc.Kind == codec.Pointer && w.ReadRef(desc).Tag == codec.TagNil {
 		w.put("null")
 		return true
 	}
 	w.Offset = begin
 	if w.export != nil {
-		w.loseBesideEmbedded(t, path)
+		w.addLossesBesideEmbedded(typ, path)
 	}
-	if own {
-		w.leaveToMethod(t, method)
+	if byUser {
+		w.leaveToMethod(typ, method)
 		return true
 	}
-	there := true // false if a nil pointer is on the way to the embedded value
+	// The method belongs to an opaque value of the standard library. Move to that value.
+	isReachable := true // false if a nil pointer is on the way to the embedded value
 	if len(path) > 0 {
-		w.recordGaps(w.pointee(t), nil) // the embedded value replaces the other fields
-		there = w.SeekField(t, begin, path)
+		w.recordGaps(w.pointee(typ), nil) // the embedded value replaces the other fields
+		isReachable = w.SeekField(typ, begin, path)
 		for _, i := range path {
-			if d.Kind == codec.Pointer {
-				d = &w.Descs[d.Elem]
+			if desc.Kind == codec.Pointer {
+				desc = &w.Descs[desc.Elem]
 			}
-			d = &w.Descs[d.Fields[i].Type]
+			desc = &w.Descs[desc.Fields[i].Type]
 		}
 	}
-	if there && d.Kind == codec.Pointer {
-		r := w.ReadRef(d)
-		there = r.Tag != codec.TagNil
-		if there {
-			w.SeekPointee(d, r)
-			d = &w.Descs[d.Elem]
+	if isReachable && desc.Kind == codec.Pointer {
+		ref := w.ReadRef(desc)
+		isReachable = ref.Tag != codec.TagNil
+		if isReachable {
+			w.SeekPointee(desc, ref)
+			desc = &w.Descs[desc.Elem]
 		}
 	}
-	if there {
-		w.opaque(d)
+	if isReachable {
+		w.opaque(desc)
 	} else {
 		w.put("null")
 	}
 	w.Offset = begin
-	w.Skip(t, 0)
+	w.Skip(typ, 0)
 	return true
 }
 
 // typeName returns the name of a type, or of the type behind a pointer, for an error message.
-func (w *Writer) typeName(t int) string {
-	if d := &w.Descs[t]; d.Kind == codec.Pointer {
-		return w.typeName(d.Elem)
+func (w *Writer) typeName(typ int) string {
+	if desc := &w.Descs[typ]; desc.Kind == codec.Pointer {
+		return w.typeName(desc.Elem)
 	}
-	return codec.TypeText(w.Descs, t)
+	return codec.TypeText(w.Descs, typ)
 }
 
 // opaque writes a value of a standard library type that has its own encoding.
-func (w *Writer) opaque(d *codec.TypeDesc) {
-	if w.export != nil && w.export.rows != nil && isTime(d) {
+func (w *Writer) opaque(desc *codec.TypeDesc) {
+	if w.export != nil && w.export.rows != nil && isTime(desc) {
 		w.rowTime()
 		return
 	}
-	shown, err := codec.PlanOfReflect(codec.StdTypes[d.Pkg+"."+d.Name]).Encoding.ToJSON(w.Bytes(w.Count(1)))
+	shown, err := codec.PlanOfReflect(codec.StdTypes[desc.Pkg+"."+desc.Name]).Encoding.ToJSON(w.readBlob())
 	if err != nil {
-		w.Fail("%s.%s: %v", d.Pkg, d.Name, err)
+		w.Fail("%s.%s: %v", desc.Pkg, desc.Name, err)
 	}
-	switch x := shown.(type) {
+	switch shown := shown.(type) {
 	case string:
-		w.out = plainjson.AppendText(w.out, x)
+		w.out = plainjson.AppendText(w.out, shown)
 	case json.RawMessage:
-		w.out = append(w.out, x...)
+		w.out = append(w.out, shown...)
 	default:
-		w.Fail("%s.%s has no JSON", d.Pkg, d.Name)
+		w.Fail("%s.%s has no JSON", desc.Pkg, desc.Name)
 	}
 }
 
@@ -1045,61 +1094,59 @@ func (w *Writer) omits(f *jsonFieldInfo) bool {
 }
 
 // OmitsEmpty reports whether the tag option omitempty omits the value at the current offset.
-func (w *Writer) OmitsEmpty(t int) bool {
+func (w *Writer) OmitsEmpty(typ int) bool {
 	defer func(off int) { w.Offset = off }(w.Offset)
-	switch d := &w.Descs[t]; d.Kind {
+	switch desc := &w.Descs[typ]; desc.Kind {
 	case codec.Array:
-		return d.Len == 0
+		return desc.Len == 0
 	case codec.Opaque:
-		return IsMarshaled(d) && w.Count(1) == 0
+		return IsMarshaled(desc) && w.Count(1) == 0
 	case codec.Struct, codec.Function, codec.Chan, codec.Complex64, codec.Complex128, codec.UnsafePointer:
 		return false
 	case codec.Map:
-		r := w.ReadRef(d)
-		return r.Tag == codec.TagNil || w.Objects[r.Object].Count == 0
+		ref := w.ReadRef(desc)
+		return ref.Tag == codec.TagNil || w.Objects[ref.Object].Count == 0
 	case codec.Slice:
-		r := w.ReadRef(d)
-		return r.Tag == codec.TagNil || r.Len == 0
+		ref := w.ReadRef(desc)
+		return ref.Tag == codec.TagNil || ref.Len == 0
 	}
-	return w.ReadsZero(t, false)
+	return w.ReadsZero(typ, keepSign)
 }
 
 // OmitsZero reports whether the tag option omitzero omits the value at the current offset.
-func (w *Writer) OmitsZero(t int) bool {
+func (w *Writer) OmitsZero(typ int) bool {
 	defer func(off int) { w.Offset = off }(w.Offset)
-	path, own, ok := w.FindMethod(t, true, "IsZero")
+	path, byUser, ok := w.FindMethod(typ, isAddressable, "IsZero")
 	if !ok {
-		return w.ReadsZero(t, w.comparesByOperator(t))
+		return w.ReadsZero(typ, w.comparesByOperator(typ))
 	}
-	if d := &w.Descs[t]; d.Kind == codec.Pointer {
-		r := w.ReadRef(d)
-		if r.Tag == codec.TagNil {
+	if desc := &w.Descs[typ]; desc.Kind == codec.Pointer {
+		ref := w.ReadRef(desc)
+		if ref.Tag == codec.TagNil {
 			return true
 		}
-		w.SeekPointee(d, r)
-		t = d.Elem
+		w.SeekPointee(desc, ref)
+		typ = desc.Elem
 	}
-	if own {
-		w.needMethod(w.typeName(t), "IsZero")
+	if byUser {
+		w.needMethod(w.typeName(typ), "IsZero")
 		return false
 	}
-	if len(path) > 0 {
-		if !w.SeekField(t, w.Offset, path) {
-			return true
-		}
+	if len(path) > 0 && !w.SeekField(typ, w.Offset, path) { // behind a nil pointer
+		return true
 	}
-	x, err := codec.ParseClock(w.Bytes(w.Count(1))) // of the storable standard library types, only time.Time has IsZero
-	return err == nil && x.IsZero()
+	clock, err := codec.ParseClock(w.readBlob()) // of the storable standard library types, only time.Time has IsZero
+	return err == nil && clock.IsZero()
 }
 
 // comparesByOperator reports whether package reflect compares an array or struct with its zero
 // value by ==, which treats -0 as 0.
-func (w *Writer) comparesByOperator(t int) bool {
-	switch d := &w.Descs[t]; d.Kind {
+func (w *Writer) comparesByOperator(typ int) bool {
+	switch desc := &w.Descs[typ]; desc.Kind {
 	case codec.Array:
-		return w.comparesByOperator(d.Elem) || w.Descs[d.Elem].Kind <= codec.String
+		return w.comparesByOperator(desc.Elem) || w.Descs[desc.Elem].Kind <= codec.String
 	case codec.Struct:
-		return !slices.ContainsFunc(d.Fields, func(f codec.FieldDesc) bool {
+		return !slices.ContainsFunc(desc.Fields, func(f codec.FieldDesc) bool {
 			k := w.Descs[f.Type].Kind
 			if k == codec.Array || k == codec.Struct {
 				return !w.comparesByOperator(f.Type)
@@ -1110,39 +1157,42 @@ func (w *Writer) comparesByOperator(t int) bool {
 	return false
 }
 
+// keepSign is the argument with which ReadsZero tells -0 from 0.
+const keepSign = false
+
 // ReadsZero reads the value at the current offset and reports whether it is the zero value. If
-// equal is set, -0 counts as zero.
-func (w *Writer) ReadsZero(t int, equal bool) bool {
-	switch d := &w.Descs[t]; d.Kind {
+// ignoreSign is set, -0 counts as zero.
+func (w *Writer) ReadsZero(typ int, ignoreSign bool) bool {
+	switch desc := &w.Descs[typ]; desc.Kind {
 	case codec.Array:
 		zero := true
-		for range d.Len {
-			zero = w.ReadsZero(d.Elem, equal) && zero
+		for range desc.Len {
+			zero = w.ReadsZero(desc.Elem, ignoreSign) && zero
 		}
 		return zero
 	case codec.Struct:
 		zero := true
-		for _, f := range d.Fields {
-			zero = w.ReadsZero(f.Type, equal) && zero
+		for _, f := range desc.Fields {
+			zero = w.ReadsZero(f.Type, ignoreSign) && zero
 		}
 		return zero
 	case codec.Opaque:
-		b := w.Bytes(w.Count(1))
-		rt := codec.StdTypes[d.Pkg+"."+d.Name]
-		if rt == nil {
-			return len(b) == 0
+		encoded := w.readBlob()
+		stdType := codec.StdTypes[desc.Pkg+"."+desc.Name]
+		if stdType == nil {
+			return len(encoded) == 0
 		}
-		empty, err := codec.PlanOfReflect(rt).Encoding.Encode(reflect.New(rt).UnsafePointer())
-		return err == nil && bytes.Equal(b, empty)
+		zero, err := codec.PlanOfReflect(stdType).Encoding.Encode(reflect.New(stdType).UnsafePointer())
+		return err == nil && bytes.Equal(encoded, zero)
 	case codec.Float32:
 		f := math.Float32frombits(binary.LittleEndian.Uint32(w.Bytes(4)))
-		return f == 0 && (equal || !math.Signbit(float64(f)))
+		return f == 0 && (ignoreSign || !math.Signbit(float64(f)))
 	case codec.Float64:
 		f := math.Float64frombits(binary.LittleEndian.Uint64(w.Bytes(8)))
-		return f == 0 && (equal || !math.Signbit(f))
+		return f == 0 && (ignoreSign || !math.Signbit(f))
 	default: // the zero values of all other types are encoded as zero bytes
 		from := w.Offset
-		w.Skip(t, 0)
+		w.Skip(typ, 0)
 		return !slices.ContainsFunc(w.Data[from:w.Offset], func(b byte) bool { return b != 0 })
 	}
 }

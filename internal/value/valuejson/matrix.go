@@ -6,7 +6,10 @@ import (
 	"farm/internal/value/codec"
 )
 
-// This file reads the matrices of gonum from their fields, for Display and Matrix.
+// This file reads the matrices of gonum from their fields, for Display and Matrix. It has only
+// their encoded bytes, and knows their layouts by name. The first field of a matrix is a struct of
+// gonum's package blas64, which has the dimensions and a slice with the stored elements. The first
+// field of a Transpose type is the matrix that it wraps.
 
 const matrixPackage = "gonum.org/v1/gonum/mat"
 
@@ -32,67 +35,71 @@ var matrixForms = map[string]matrixForm{
 type matrix struct {
 	form         matrixForm
 	rows, cols   int
-	stride       int
+	stride       int // distance between two rows, in elements
 	below, above int // numbers of stored diagonals beside the main one
 	transposed   bool
 
-	elem      *codec.TypeDesc
-	offset, n int // place and number of the stored elements
+	elem          *codec.TypeDesc
+	offset, count int // place and number of the stored elements
 }
 
-// readMatrix reads the matrix of type t at the current offset, also behind pointers and interfaces.
-// It reports false for other values.
-func (w *Writer) readMatrix(t, depth int) (m matrix, ok bool) {
-	switch d := &w.Descs[t]; {
-	case depth > codec.MaxTypeDepth: // too deep for a matrix
-	case d.Kind == codec.Interface:
-		if held, there := w.InterfaceType(); there {
+// readMatrix reads the matrix of type typ at the current offset, also behind pointers and
+// interfaces. It reports false for other values.
+func (w *Writer) readMatrix(typ, depth int) (m matrix, ok bool) {
+	if depth > codec.MaxTypeDepth {
+		return m, false
+	}
+	switch desc := &w.Descs[typ]; {
+	case desc.Kind == codec.Interface:
+		if held, hasValue := w.InterfaceType(); hasValue {
 			return w.readMatrix(held, depth+1)
 		}
-	case d.Kind == codec.Pointer:
-		if r := w.ReadRef(d); r.Tag == codec.TagWhole || r.Tag == codec.TagInterior {
-			w.SeekPointee(d, r)
-			return w.readMatrix(d.Elem, depth+1)
+	case desc.Kind == codec.Pointer:
+		if ref := w.ReadRef(desc); ref.Tag == codec.TagWhole || ref.Tag == codec.TagInterior {
+			w.SeekPointee(desc, ref)
+			return w.readMatrix(desc.Elem, depth+1)
 		}
-	case d.Pkg != matrixPackage || !hasDisplay(d): // no matrix
-	case strings.HasPrefix(d.Name, "Transpose"):
-		m, ok = w.readMatrix(d.Fields[0].Type, depth+1)
+	case desc.Pkg != matrixPackage || !hasDisplay(desc):
+		return m, false
+	case strings.HasPrefix(desc.Name, "Transpose"):
+		m, ok = w.readMatrix(desc.Fields[0].Type, depth+1)
 		m.transposed = !m.transposed
 	default:
-		m.form = matrixForms[d.Name]
-		ok = w.readBLAS(&w.Descs[d.Fields[0].Type], &m)
+		m.form = matrixForms[desc.Name]
+		ok = w.readBLAS(&w.Descs[desc.Fields[0].Type], &m)
 	}
 	return m, ok
 }
 
 // readBLAS fills m from a structure of BLAS. It reports whether the structure is valid.
-func (w *Writer) readBLAS(d *codec.TypeDesc, m *matrix) bool {
+func (w *Writer) readBLAS(desc *codec.TypeDesc, m *matrix) bool {
 	// The numeric fields by their names in package blas64. A field that the type lacks is 0. Uplo
 	// tells whether the upper or the lower triangle is stored, and Diag is 'U' if the diagonal has
 	// ones that are not stored.
-	n := map[string]int{}
-	for _, f := range d.Fields {
+	numbers := map[string]int{}
+	for _, f := range desc.Fields {
 		switch field := &w.Descs[f.Type]; field.Kind {
 		case codec.Int:
-			n[f.Name] = int(w.Varint())
+			numbers[f.Name] = int(w.Varint())
 		case codec.Uint8:
-			n[f.Name] = int(w.Byte())
+			numbers[f.Name] = int(w.Byte())
 		case codec.Slice:
-			r := w.ReadRef(field)
+			ref := w.ReadRef(field)
 			m.elem = &w.Descs[field.Elem]
-			if behind := w.Offset; r.Tag == codec.TagWhole || r.Tag == codec.TagInterior {
-				w.Offset = w.Objects[r.Object].Offset
-				if r.Tag == codec.TagInterior {
-					w.SeekRef(r)
+			if afterRef := w.Offset; ref.Tag == codec.TagWhole || ref.Tag == codec.TagInterior {
+				w.Offset = w.Objects[ref.Object].Offset
+				if ref.Tag == codec.TagInterior {
+					w.SeekRef(ref)
 				}
-				m.offset, m.n, w.Offset = w.Offset, r.Len, behind
+				m.offset, m.count = w.Offset, ref.Len
+				w.Offset = afterRef
 			}
 		default:
 			return false
 		}
 	}
 	// Each type has only one term of each sum, and the other term is 0.
-	m.rows, m.cols, m.stride = n["Rows"]+n["N"], n["Cols"]+n["N"], n["Stride"]+n["Inc"]
+	m.rows, m.cols, m.stride = numbers["Rows"]+numbers["N"], numbers["Cols"]+numbers["N"], numbers["Stride"]+numbers["Inc"]
 	m.below, m.above = m.rows, m.cols
 	switch {
 	case m.form == formVector:
@@ -101,28 +108,29 @@ func (w *Writer) readBLAS(d *codec.TypeDesc, m *matrix) bool {
 		m.below, m.above = 0, 0
 	case m.form&formBand != 0:
 		// A general band has KL diagonals below and KU above. A triangular or symmetric one has K.
-		m.below, m.above = n["KL"]+n["K"], n["KU"]+n["K"]
+		m.below, m.above = numbers["KL"]+numbers["K"], numbers["KU"]+numbers["K"]
 	}
-	switch n["Uplo"] {
+	switch numbers["Uplo"] {
 	case 'U':
 		m.below = 0
 	case 'L':
 		m.above = 0
 	}
-	return m.elem != nil && (m.elem.Kind == codec.Float64 || m.elem.Kind == codec.Complex128) && m.n <= len(w.Data) && n["Diag"] != 'U'
+	hasKnownElements := m.elem != nil && (m.elem.Kind == codec.Float64 || m.elem.Kind == codec.Complex128)
+	return hasKnownElements && m.count <= len(w.Data) && numbers["Diag"] != 'U'
 }
 
-// index returns the position of an element in the stored ones. It reports false for a zero that is
-// not stored.
+// index returns the position of the element in row i and column j among the stored elements. It
+// reports false for a zero that is not stored.
 func (m *matrix) index(i, j int) (int, bool) {
 	if m.transposed {
 		i, j = j, i
 	}
-	if m.form&formSymmetric != 0 && (i-j > m.below || j-i > m.above) {
+	if m.form&formSymmetric != 0 && !m.stores(i, j) {
 		i, j = j, i
 	}
 	switch {
-	case i-j > m.below || j-i > m.above:
+	case !m.stores(i, j):
 		return 0, false
 	case m.form == formDiagonal:
 		return i * m.stride, true
@@ -131,6 +139,9 @@ func (m *matrix) index(i, j int) (int, bool) {
 	}
 	return i*m.stride + j, true
 }
+
+// stores reports whether row i and column j meet on one of the stored diagonals.
+func (m *matrix) stores(i, j int) bool { return i-j <= m.below && j-i <= m.above }
 
 // size returns the numbers of rows and columns after a transposition.
 func (m *matrix) size() (rows, cols int) {
@@ -160,22 +171,20 @@ func (w *Writer) sequence(n int, write func(i int)) {
 			w.put(",")
 		}
 		write(i)
-		if len(w.out) > w.Options.MaxBytes {
-			panic(&codec.LimitError{What: "MaxBytes", Limit: w.Options.MaxBytes, Got: len(w.out)})
-		}
+		w.checkSize()
 	}
 	w.put("]")
 }
 
 // seekMatrixElement moves to an element. It reports false for a zero that is not stored.
 func (w *Writer) seekMatrixElement(m *matrix, i, j int) bool {
-	at, stored := m.index(i, j)
+	position, stored := m.index(i, j)
 	if !stored {
 		return false
 	}
-	w.Offset = m.offset + at*m.elem.MinSize
-	if at < 0 || at >= m.n || w.Offset > len(w.Data) {
-		w.Fail("element %d of a matrix with %d", at, m.n)
+	w.Offset = m.offset + position*m.elem.MinSize
+	if position < 0 || position >= m.count || w.Offset > len(w.Data) {
+		w.Fail("element %d of a matrix with %d", position, m.count)
 	}
 	return true
 }

@@ -6,14 +6,14 @@ import (
 	"farm/internal/value/codec"
 )
 
-// Matrix returns the rows of a root that is a matrix of gonum, also behind pointers and interfaces,
-// or the elements of a vector. The numbers are float64 or complex128. It returns nil for other
-// values. It panics with a *codec.CorruptError, or a *codec.LimitError if the result would exceed
-// maxBytes.
+// Matrix returns the rows of an encoded variable (a root of a unit) that is a matrix of gonum, also
+// behind pointers and interfaces, or the elements of a vector. The numbers are float64 or
+// complex128. It returns nil for other values. It panics with a *codec.CorruptError, or a
+// *codec.LimitError if the result would exceed maxBytes.
 func Matrix(unit []byte, index, maxBytes int) any {
 	var w Writer
 	descs, _ := (&codec.Reader{Data: unit}).ReadHeader()
-	if !slices.ContainsFunc(descs, func(d codec.TypeDesc) bool { return d.Pkg == matrixPackage }) {
+	if !slices.ContainsFunc(descs, func(desc codec.TypeDesc) bool { return desc.Pkg == matrixPackage }) {
 		return nil
 	}
 	w.Load(unit, MarshalOptions{})
@@ -22,14 +22,17 @@ func Matrix(unit []byte, index, maxBytes int) any {
 	if !ok || m.rows < 0 || m.cols < 0 {
 		return nil
 	}
-	if float64(max(m.rows, 1))*float64(max(m.cols, 1)) > float64(maxBytes/m.elem.MinSize) { // a diagonal matrix stores few of its elements
+	// The result can be far larger than the unit, because a diagonal matrix stores few of its
+	// elements. The product of floats cannot overflow.
+	elements := float64(max(m.rows, 1)) * float64(max(m.cols, 1))
+	if elements > float64(maxBytes/m.elem.MinSize) {
 		panic(&codec.LimitError{What: "MaxBytes", Limit: maxBytes, Got: m.rows * m.cols * m.elem.MinSize})
 	}
-	float := func() float64 { return w.Float(codec.Float64) }
+	readFloat := func() float64 { return w.Float(codec.Float64) }
 	if m.elem.Kind == codec.Complex128 {
-		return matrixRows(&w, &m, func() complex128 { return complex(float(), float()) })
+		return matrixRows(&w, &m, func() complex128 { return complex(readFloat(), readFloat()) })
 	}
-	return matrixRows(&w, &m, float)
+	return matrixRows(&w, &m, readFloat)
 }
 
 // matrixRows returns a [][]T, or a []T for a vector. read reads the element at the present offset.

@@ -15,20 +15,23 @@ import (
 	"farm/internal/value/codec"
 )
 
-// This file converts values whose types have JSON methods. It writes the structure itself, and uses
-// encoding/json only for the methods and for some leaves, because that package refuses NaN and
-// similar values, and its output depends on the Go version.
+// This file converts values in memory whose types have JSON methods: methodWriter writes them, and
+// methodReader reads them. Both walk the structure themselves, and use encoding/json only for the
+// methods and for some leaves, because that package refuses NaN and similar values, and its output
+// depends on the Go version.
 
 var textMarshaler = reflect.TypeFor[encoding.TextMarshaler]()
 
 // MarshalWithMethods returns the JSON of v in the notation of Marshal, and calls the JSON methods
 // of its types. A JSON of more than maxBytes is a *codec.LimitError.
 func MarshalWithMethods(v any, maxBytes int) (json.RawMessage, error) {
-	return marshalReflected(v, maxBytes, false)
+	return (&methodWriter{maxBytes: maxBytes}).marshal(v)
 }
 
-func marshalReflected(v any, maxBytes int, result bool) (json.RawMessage, error) {
-	w := &methodWriter{maxBytes: maxBytes, result: result, open: map[openReference]int{}, fields: map[reflect.Type][]Field[reflect.Type]{}}
+// marshal returns the JSON of v. The writer must be new.
+func (w *methodWriter) marshal(v any) (json.RawMessage, error) {
+	w.ancestors = map[referenceKey]int{}
+	w.fields = map[reflect.Type][]Field[reflect.Type]{}
 	err := w.value(reflect.ValueOf(&v).Elem(), "$")
 	if err == nil {
 		err = w.checkLimits()
@@ -41,16 +44,16 @@ func marshalReflected(v any, maxBytes int, result bool) (json.RawMessage, error)
 
 // methodWriter writes the structure of a value, and passes values with methods to encoding/json.
 type methodWriter struct {
-	out      []byte
-	maxBytes int
-	result   bool // follow the rules for results, which hide no loss
-	path     []string
-	open     map[openReference]int // number of steps in path that lead to each reference
-	fields   map[reflect.Type][]Field[reflect.Type]
+	out       []byte
+	maxBytes  int
+	isResult  bool                 // follow the rules for results, which hide no loss
+	path      []string             // steps from the root to the current value, such as ".name" and "[2]"
+	ancestors map[referenceKey]int // number of steps in path that lead to each reference
+	fields    map[reflect.Type][]Field[reflect.Type]
 }
 
-// openReference identifies a pointer, map or slice that is being written.
-type openReference struct {
+// referenceKey identifies a pointer, map or slice that is being written.
+type referenceKey struct {
 	typ  reflect.Type
 	addr uintptr
 	len  int
@@ -66,8 +69,8 @@ func (w *methodWriter) checkLimits() error {
 	return nil
 }
 
-// standard writes v with encoding/json. After an error it has written nothing.
-func (w *methodWriter) standard(v any) error {
+// encodeStandard writes v with encoding/json. After an error it has written nothing.
+func (w *methodWriter) encodeStandard(v any) error {
 	b := bytes.NewBuffer(w.out)
 	e := json.NewEncoder(b)
 	e.SetEscapeHTML(false)
@@ -110,7 +113,7 @@ func (w *methodWriter) value(v reflect.Value, step string) error {
 		w.out = plainjson.AppendFloat(w.out, v.Float(), v.Type().Bits())
 		return nil
 	case reflect.Complex64, reflect.Complex128:
-		return w.standard(strconv.FormatComplex(v.Complex(), 'g', -1, v.Type().Bits()))
+		return w.encodeStandard(strconv.FormatComplex(v.Complex(), 'g', -1, v.Type().Bits()))
 	case reflect.Struct:
 		return w.object(v)
 	case reflect.Array:
@@ -118,38 +121,35 @@ func (w *methodWriter) value(v reflect.Value, step string) error {
 	case reflect.Pointer, reflect.Map, reflect.Slice, reflect.Interface:
 		return w.reference(v)
 	}
-	return w.standard(v.Interface())
+	return w.encodeStandard(v.Interface())
 }
 
 // reference writes a pointer, map, slice or interface.
 func (w *methodWriter) reference(v reflect.Value) error {
 	switch {
 	case v.IsNil():
-		return w.standard(nil)
+		return w.encodeStandard(nil)
 	case v.Kind() == reflect.Interface:
 		return w.value(v.Elem(), "")
 	}
-	ref := openReference{typ: v.Type(), addr: v.Pointer()}
-	if v.Kind() == reflect.Slice {
-		ref.len = v.Len()
-	}
-	if steps, ok := w.open[ref]; ok {
+	ref := referenceOf(v)
+	if steps, ok := w.ancestors[ref]; ok {
 		return &codec.CycleError{Path: strings.Join(w.path, ""), To: strings.Join(w.path[:steps], "")}
 	}
-	w.open[ref] = len(w.path)
-	defer delete(w.open, ref)
+	w.ancestors[ref] = len(w.path)
+	defer delete(w.ancestors, ref)
 	switch {
 	case v.Kind() == reflect.Pointer:
 		return w.value(v.Elem(), "")
 	case v.Kind() == reflect.Map:
 		return w.entries(v)
-	case v.Type().Elem().Kind() == reflect.Uint8:
-		return w.standard(v.Interface())
+	case v.Type().Elem().Kind() == reflect.Uint8: // base64
+		return w.encodeStandard(v.Interface())
 	}
 	return w.list(v)
 }
 
-// end closes a list or object. Each of its elements ends in a comma.
+// end closes a list or object. It removes the comma that follows the last element.
 func (w *methodWriter) end(bracket byte) {
 	w.out = append(bytes.TrimSuffix(w.out, []byte(",")), bracket)
 }
@@ -172,8 +172,8 @@ func (w *methodWriter) object(v reflect.Value) error {
 		fields = Fields(v.Type(), reflectShape)
 		w.fields[v.Type()] = fields
 	}
-	if w.result && len(fields) == 0 && v.CanInterface() {
-		return w.emptiedValue(v)
+	if w.isResult && len(fields) == 0 && v.CanInterface() {
+		return w.fieldlessValue(v)
 	}
 	w.out = append(w.out, '{')
 	for _, f := range fields {
@@ -206,23 +206,23 @@ func (w *methodWriter) entries(v reflect.Value) error {
 		value reflect.Value
 	}
 	keyType := v.Type().Key()
-	pairs := codec.ReflectKinds[keyType.Kind()] > codec.String && !keyType.Implements(textMarshaler)
-	var list []entry
+	asPairs := codec.ReflectKinds[keyType.Kind()] > codec.String && !keyType.Implements(textMarshaler)
+	var entries []entry
 	for k, e := range v.Seq2() {
-		key, err := w.key(k, pairs)
+		key, err := w.key(k, asPairs)
 		if err != nil {
 			return err
 		}
-		list = append(list, entry{key, e})
+		entries = append(entries, entry{key, e})
 	}
-	slices.SortFunc(list, func(a, b entry) int { return strings.Compare(a.key, b.key) })
-	brackets, after := "{}", ","
-	if pairs {
-		brackets, after = "[]", "],"
+	slices.SortFunc(entries, func(a, b entry) int { return strings.Compare(a.key, b.key) })
+	brackets, entryEnd := "{}", ","
+	if asPairs {
+		brackets, entryEnd = "[]", "],"
 	}
 	w.out = append(w.out, brackets[0])
-	for _, e := range list {
-		if pairs {
+	for _, e := range entries {
+		if asPairs {
 			w.out = append(w.out, "["+e.key+","...)
 		} else {
 			if err := w.text(e.key); err != nil {
@@ -233,36 +233,40 @@ func (w *methodWriter) entries(v reflect.Value) error {
 		if err := w.value(e.value, "["+strconv.Quote(e.key)+"]"); err != nil {
 			return err
 		}
-		w.out = append(w.out, after...)
+		w.out = append(w.out, entryEnd...)
 	}
 	w.end(brackets[1])
 	return nil
 }
 
 // key returns the text of a map key, or its JSON if asJSON is set.
-func (w *methodWriter) key(k reflect.Value, asJSON bool) (string, error) {
-	m, hasText := k.Interface().(encoding.TextMarshaler)
+func (w *methodWriter) key(key reflect.Value, asJSON bool) (string, error) {
+	marshaler, hasText := key.Interface().(encoding.TextMarshaler)
 	switch {
-	case asJSON: // written below
-	case k.Kind() == reflect.String:
-		return k.String(), nil
-	case hasText && k.Kind() == reflect.Pointer && k.IsNil():
+	case asJSON:
+		return w.jsonOf(key)
+	case key.Kind() == reflect.String:
+		return key.String(), nil
+	case hasText && key.Kind() == reflect.Pointer && key.IsNil():
 		return "", nil
 	case hasText:
-		text, err := m.MarshalText()
+		text, err := marshaler.MarshalText()
 		return string(text), err
-	case k.CanInt():
-		return strconv.FormatInt(k.Int(), 10), nil
-	case k.CanUint():
-		return strconv.FormatUint(k.Uint(), 10), nil
+	case key.CanInt():
+		return strconv.FormatInt(key.Int(), 10), nil
+	case key.CanUint():
+		return strconv.FormatUint(key.Uint(), 10), nil
 	}
+	text, err := w.jsonOf(key)
+	return strings.Trim(text, `"`), err
+}
+
+// jsonOf returns the JSON of v, and leaves the output as it was.
+func (w *methodWriter) jsonOf(v reflect.Value) (string, error) {
 	from := len(w.out)
-	err := w.value(k, "")
+	err := w.value(v, "")
 	text := string(w.out[from:])
 	w.out = w.out[:from]
-	if !asJSON {
-		text = strings.Trim(text, `"`)
-	}
 	return text, err
 }
 
@@ -279,7 +283,8 @@ func isEmptyField(v reflect.Value) bool {
 
 // isZeroField reports whether the tag option omitzero omits v.
 func isZeroField(v reflect.Value) bool {
-	if !v.CanInterface() || (v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface) && v.IsNil() {
+	isNil := (v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface) && v.IsNil()
+	if !v.CanInterface() || isNil { // no method can be called
 		return v.IsZero()
 	}
 	addressable := reflect.New(v.Type()).Elem()
@@ -337,9 +342,9 @@ func findUnmarshaler(t reflect.Type, seen map[reflect.Type]bool) bool {
 
 // DecodeWithMethods is like DecodeJSON, but calls the JSON methods of the types in v. v must be an
 // addressable zero value. After an error it can be partly set.
-func (opt ReadOptions) DecodeWithMethods(v reflect.Value, j []byte) (err error) {
+func (opt ReadOptions) DecodeWithMethods(v reflect.Value, text []byte) (err error) {
 	defer codec.RecoverError(&err)
-	r := methodReader{opt, Parse(j)}
+	r := methodReader{opt: opt, json: Parse(text)}
 	r.value(v, r.json.Root)
 	return nil
 }
@@ -350,63 +355,63 @@ type methodReader struct {
 	json *Document
 }
 
-// check panics if err, the error of node n, is not nil.
-func (r methodReader) check(n Node, err error) {
+// check panics if err, the error of the node, is not nil.
+func (r methodReader) check(node Node, err error) {
 	if e, ok := errors.AsType[*codec.JSONError](err); ok {
 		inner := *e
-		inner.Path = r.json.path(n) + strings.TrimPrefix(e.Path, "$")
+		inner.Path = r.json.path(node) + strings.TrimPrefix(e.Path, "$")
 		panic(&inner)
 	}
 	if err != nil {
-		jsonFail(r.json.path(n), "%v", err)
+		jsonFail(r.json.path(node), "%v", err)
 	}
 }
 
-func (r methodReader) value(v reflect.Value, n Node) {
-	t, first := v.Type(), r.json.FirstByte(n)
-	switch k := t.Kind(); {
+func (r methodReader) value(v reflect.Value, node Node) {
+	t, first := v.Type(), r.json.FirstByte(node)
+	switch kind := t.Kind(); {
 	case !v.CanSet():
-		jsonFail(r.json.path(n), "the embedded type %s is not exported", t)
+		jsonFail(r.json.path(node), "the embedded type %s is not exported", t)
 	case ImplementsUnmarshaler(t):
-		r.check(n, json.Unmarshal(r.json.raw(n), v.Addr().Interface()))
-	case r.json.IsNull(n):
+		r.check(node, json.Unmarshal(r.json.raw(node), v.Addr().Interface()))
+	case r.json.IsNull(node):
 		v.SetZero()
 	case !HasUnmarshaler(t):
-		r.check(n, r.opt.DecodeJSON(nil, v, r.json.raw(n)))
-	case k == reflect.Pointer:
+		r.check(node, r.opt.DecodeJSON(nil, v, r.json.raw(node)))
+	case kind == reflect.Pointer:
 		v.Set(reflect.New(t.Elem()))
-		r.value(v.Elem(), n)
-	case k == reflect.Struct && first == '{':
-		r.object(v, n)
-	case k == reflect.Map && (first == '{' || first == '['):
-		r.entries(v, n)
-	case (k == reflect.Slice || k == reflect.Array) && first == '[':
-		r.list(v, n)
+		r.value(v.Elem(), node)
+	case kind == reflect.Struct && first == '{':
+		r.object(v, node)
+	case kind == reflect.Map && (first == '{' || first == '['):
+		r.entries(v, node)
+	case (kind == reflect.Slice || kind == reflect.Array) && first == '[':
+		r.list(v, node)
 	default:
-		jsonFail(r.json.path(n), "%s does not fit %s", r.json.describe(n), t)
+		jsonFail(r.json.path(node), "%s does not fit %s", r.json.describe(node), t)
 	}
 }
 
-func (r methodReader) list(v reflect.Value, n Node) {
-	items := r.json.children(n)
+func (r methodReader) list(v reflect.Value, node Node) {
+	items := r.json.children(node)
 	if v.Kind() == reflect.Slice {
 		v.Set(reflect.MakeSlice(v.Type(), len(items), len(items)))
 	}
 	if r.opt.Strict && v.Len() != len(items) {
-		jsonFail(r.json.path(n), "%d elements do not fit an array of %d", len(items), v.Len())
+		jsonFail(r.json.path(node), "%d elements do not fit an array of %d", len(items), v.Len())
 	}
 	for i := range min(v.Len(), len(items)) {
 		r.value(v.Index(i), items[i])
 	}
 }
 
-func (r methodReader) object(v reflect.Value, n Node) {
+func (r methodReader) object(v reflect.Value, object Node) {
 	fields := Fields(v.Type(), reflectShape)
-	for member := range slices.Chunk(r.json.children(n), 2) {
+	for member := range slices.Chunk(r.json.children(object), 2) {
 		name, node := r.json.Text(member[0]), member[1]
 		switch i := indexOfKey(fields, name); {
 		case i < 0 && r.opt.Strict:
-			jsonFail(r.json.path(n), "%s has no field %q", v.Type(), Shorten(name))
+			jsonFail(r.json.path(object), "%s has no field %q", v.Type(), Shorten(name))
 		case i < 0: // an unknown key is ignored
 		case fields[i].Quoted && r.json.FirstByte(node) == '"':
 			r.quoted(allocateField(v, fields[i].Path), node)
@@ -416,13 +421,13 @@ func (r methodReader) object(v reflect.Value, n Node) {
 	}
 }
 
-// quoted sets v from the JSON inside string node n, or from the string if it contains no JSON.
-func (r methodReader) quoted(v reflect.Value, n Node) {
-	if inner := []byte(r.json.Text(n)); json.Valid(inner) {
-		r.check(n, r.opt.DecodeWithMethods(v, inner))
+// quoted sets v from the JSON inside a string node, or from the string if it contains no JSON.
+func (r methodReader) quoted(v reflect.Value, node Node) {
+	if inner := []byte(r.json.Text(node)); json.Valid(inner) {
+		r.check(node, r.opt.DecodeWithMethods(v, inner))
 		return
 	}
-	r.value(v, n)
+	r.value(v, node)
 }
 
 // allocateField returns the field at path, and allocates the embedded structs on the way. It stops
@@ -441,9 +446,10 @@ func allocateField(v reflect.Value, path []int) reflect.Value {
 }
 
 // entries sets a map from an object or from a list of [key, value].
-func (r methodReader) entries(v reflect.Value, n Node) {
-	nodes, pairs := r.json.children(n), r.json.FirstByte(n) == '['
-	if pairs {
+func (r methodReader) entries(v reflect.Value, node Node) {
+	nodes := r.json.children(node) // keys and values in turn, once the pairs are flattened
+	asPairs := r.json.FirstByte(node) == '['
+	if asPairs {
 		var flat []Node
 		for _, pair := range nodes {
 			if r.json.FirstByte(pair) != '[' || len(r.json.children(pair)) != 2 {
@@ -456,13 +462,13 @@ func (r methodReader) entries(v reflect.Value, n Node) {
 	v.Set(reflect.MakeMap(v.Type()))
 	for entry := range slices.Chunk(nodes, 2) {
 		key, elem := reflect.New(v.Type().Key()).Elem(), reflect.New(v.Type().Elem()).Elem()
-		if pairs || key.Kind() == reflect.String || ImplementsUnmarshaler(key.Type()) {
+		if asPairs || key.Kind() == reflect.String || ImplementsUnmarshaler(key.Type()) {
 			r.value(key, entry[0])
 		} else {
 			r.quoted(key, entry[0])
 		}
 		if !key.Comparable() {
-			jsonFail(r.json.path(n), "%s cannot be the key of a map", r.json.describe(entry[0]))
+			jsonFail(r.json.path(node), "%s cannot be the key of a map", r.json.describe(entry[0]))
 		}
 		r.value(elem, entry[1])
 		v.SetMapIndex(key, elem)

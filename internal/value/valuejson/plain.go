@@ -14,8 +14,9 @@ import (
 	"farm/internal/value/codec"
 )
 
-// The variables that programs read most often are single numbers, texts or booleans. Their units
-// begin with the same bytes, so marshalPlain needs to read only the value.
+// The variables that programs read most often are single numbers, texts or booleans. The encodings
+// (units) of all variables of one such type begin with the same header, so marshalPlain needs to
+// read only the value.
 
 // maxPlain is the size in bytes of the largest unit that marshalPlain reads.
 const maxPlain = 256
@@ -26,19 +27,26 @@ type plainUnit struct {
 	header []byte
 }
 
+// plainUnits returns the header for each frequent type. It encodes a zero, and cuts the value off.
 var plainUnits = sync.OnceValue(func() (list []plainUnit) {
-	for _, x := range []struct {
+	basics := []struct {
 		kind types.BasicKind
 		zero any
 		size int // bytes of the encoded zero value
-	}{{types.Int, 0, 1}, {types.Float64, 0.0, 8}, {types.String, "", 1}, {types.Bool, false, 1}} {
-		v := reflect.New(reflect.TypeOf(x.zero)).Elem()
-		units, err := codec.Encode([]codec.Root{{Name: "x", Type: types.Typ[x.kind], Value: v}}, codec.Limits{})
+	}{
+		{kind: types.Int, zero: 0, size: 1},
+		{kind: types.Float64, zero: 0.0, size: 8},
+		{kind: types.String, zero: "", size: 1},
+		{kind: types.Bool, zero: false, size: 1},
+	}
+	for _, basic := range basics {
+		v := reflect.New(reflect.TypeOf(basic.zero)).Elem()
+		units, err := codec.Encode([]codec.Root{{Name: "x", Type: types.Typ[basic.kind], Value: v}}, codec.Limits{})
 		if err != nil {
 			panic(err)
 		}
 		data := units[0].Data
-		list = append(list, plainUnit{x.kind, data[:len(data)-x.size]})
+		list = append(list, plainUnit{kind: basic.kind, header: data[:len(data)-basic.size]})
 	}
 	return list
 })
@@ -49,26 +57,26 @@ func marshalPlain(data []byte) (json.RawMessage, bool) {
 	if len(data) > maxPlain {
 		return nil, false
 	}
-	for _, p := range plainUnits() {
-		b, found := bytes.CutPrefix(data, p.header)
+	for _, unit := range plainUnits() {
+		encoded, found := bytes.CutPrefix(data, unit.header)
 		if !found {
 			continue
 		}
-		switch p.kind {
+		switch unit.kind {
 		case types.Int:
-			n, size := binary.Varint(b)
-			return strconv.AppendInt(nil, n, 10), size > 0 && size == len(b)
+			n, size := binary.Varint(encoded)
+			return strconv.AppendInt(nil, n, 10), size > 0 && size == len(encoded)
 		case types.Float64:
-			if len(b) == 8 {
-				return plainjson.AppendFloat(nil, math.Float64frombits(binary.LittleEndian.Uint64(b)), 64), true
+			if len(encoded) == 8 {
+				return plainjson.AppendFloat(nil, math.Float64frombits(binary.LittleEndian.Uint64(encoded)), 64), true
 			}
 		case types.String:
-			if n, size := binary.Uvarint(b); size > 0 && n == uint64(len(b)-size) {
-				return plainjson.AppendText(nil, b[size:]), true
+			if n, size := binary.Uvarint(encoded); size > 0 && n == uint64(len(encoded)-size) {
+				return plainjson.AppendText(nil, encoded[size:]), true
 			}
 		case types.Bool:
-			if len(b) == 1 && b[0] <= 1 {
-				return strconv.AppendBool(nil, b[0] == 1), true
+			if len(encoded) == 1 && encoded[0] <= 1 {
+				return strconv.AppendBool(nil, encoded[0] == 1), true
 			}
 		}
 		return nil, false

@@ -19,14 +19,17 @@ import (
 //     strings.Builder are their text, and a big.Int or another type whose pointer has a JSON method
 //     is the result of that method.
 //   - Text that is not valid UTF-8 is an error.
+//
+// This file has these rules twice: for Writer, which reads encoded values, and for methodWriter,
+// which reads values in memory.
 
 // MarshalResult is MarshalWithMethods with the rules of MarshalOptions.Result.
 func MarshalResult(v any, maxBytes int) (json.RawMessage, error) {
-	return marshalReflected(v, maxBytes, true)
+	return (&methodWriter{maxBytes: maxBytes, isResult: true}).marshal(v)
 }
 
 // checkText returns the text. It panics with the error of codec.InvalidText if the text belongs to
-// a result and is not valid UTF-8.
+// a result and is not valid UTF-8. Export records a loss instead.
 func (w *Writer) checkText(text []byte) []byte {
 	if w.Options.Result && w.export == nil && !utf8.Valid(text) {
 		panic(codec.InvalidText(string(text)))
@@ -34,23 +37,24 @@ func (w *Writer) checkText(text []byte) []byte {
 	return text
 }
 
-// emptiedValue writes a struct that encoding/json would write as {}, if it has another form. It
+// fieldlessValue writes a struct that encoding/json would write as {}, if it has another form. It
 // reports false for all other values.
-func (w *Writer) emptiedValue(t int) bool {
-	d, begin := &w.Descs[t], w.Offset
+func (w *Writer) fieldlessValue(typ int) bool {
+	desc, begin := &w.Descs[typ], w.Offset
 	switch {
-	case d.Kind != codec.Opaque && d.Kind != codec.Struct, w.typeInfo(t).hasExported:
+	case desc.Kind != codec.Opaque && desc.Kind != codec.Struct, w.typeInfo(typ).hasExported:
 		return false
-	case w.specialValue(t, true): // it has written the result of a JSON method
-	case d.Kind == codec.Opaque && isBuilder(d):
-		w.out = plainjson.AppendText(w.out, w.checkText(w.Bytes(w.Count(1))))
+	case w.specialValue(typ, isAddressable): // it has written the result of a JSON method
+		return true
+	case desc.Kind == codec.Opaque && isBuilder(desc):
+		w.out = plainjson.AppendText(w.out, w.checkText(w.readBlob()))
 	// The first field of these errors has their text.
-	case len(d.Fields) > 0 && errorStructs[d.Pkg+"."+d.Name]:
-		w.value(d.Fields[0].Type, false)
+	case len(desc.Fields) > 0 && errorStructs[desc.Pkg+"."+desc.Name]:
+		w.value(desc.Fields[0].Type, notAddressable)
 		w.Offset = begin
-		w.Skip(t, 0)
-	case w.isError(t):
-		w.leaveToMethod(t, "Error")
+		w.Skip(typ, 0)
+	case w.isError(typ):
+		w.leaveToMethod(typ, "Error")
 	default:
 		return false
 	}
@@ -58,15 +62,16 @@ func (w *Writer) emptiedValue(t int) bool {
 }
 
 // isError reports whether a type or its pointer has the method Error.
-func (w *Writer) isError(t int) bool {
-	d := &w.Descs[t]
-	if rt := codec.StdTypes[d.Pkg+"."+d.Name]; rt != nil {
+func (w *Writer) isError(typ int) bool {
+	desc := &w.Descs[typ]
+	if rt := codec.StdTypes[desc.Pkg+"."+desc.Name]; rt != nil {
 		return reflect.PointerTo(rt).Implements(codec.ErrorType)
 	}
-	return w.hasMethod(t, true, "Error")
+	return w.hasMethod(typ, isAddressable, "Error")
 }
 
-// isStdError reports whether the name of a pointer belongs to an error of the standard library.
+// isStdError reports whether a name, such as "io.EOF", is that of an error variable of the standard
+// library.
 func isStdError(name string) bool {
 	v, known := codec.WellKnownByName[name]
 	return known && v.Type().Implements(codec.ErrorType)
@@ -74,7 +79,7 @@ func isStdError(name string) bool {
 
 // text writes a string.
 func (w *methodWriter) text(s string) error {
-	if w.result && !utf8.ValidString(s) {
+	if w.isResult && !utf8.ValidString(s) {
 		return codec.InvalidText(s)
 	}
 	w.out = plainjson.AppendText(w.out, s)
@@ -85,8 +90,10 @@ func (w *methodWriter) text(s string) error {
 func (w *methodWriter) byMethod(v reflect.Value) error {
 	m, isText := reflect.TypeAssert[encoding.TextMarshaler](v)
 	mayBeNull := v.Kind() == reflect.Interface || (v.Kind() == reflect.Pointer && v.IsNil())
-	if !w.result || !isText || plainjson.WritesJSON(v.Type()) || mayBeNull {
-		return w.standard(v.Interface())
+	// encoding/json would hide invalid UTF-8 from MarshalText, so call that method here for a
+	// result.
+	if !w.isResult || !isText || plainjson.WritesJSON(v.Type()) || mayBeNull {
+		return w.encodeStandard(v.Interface())
 	}
 	text, err := m.MarshalText()
 	if err != nil {
@@ -95,8 +102,8 @@ func (w *methodWriter) byMethod(v reflect.Value) error {
 	return w.text(string(text))
 }
 
-// emptiedValue writes a struct without fields in JSON.
-func (w *methodWriter) emptiedValue(v reflect.Value) error {
+// fieldlessValue writes a struct without fields in JSON.
+func (w *methodWriter) fieldlessValue(v reflect.Value) error {
 	if !v.CanAddr() {
 		variable := reflect.New(v.Type()).Elem()
 		variable.Set(v)

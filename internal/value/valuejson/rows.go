@@ -2,7 +2,6 @@ package valuejson
 
 import (
 	"cmp"
-	"errors"
 	"slices"
 	"strconv"
 	"time"
@@ -10,6 +9,10 @@ import (
 	"farm/internal/base/text/plainjson"
 	"farm/internal/value/codec"
 )
+
+// This file writes many variables as one table. Here a cell is one cell of that table. The Writer
+// of marshal.go walks each value, and calls rowList for a list of rows and rowValue for each value
+// inside. During the survey, these fill the tree of columns (see column.go).
 
 // RowOptions are the options of NewRows.
 type RowOptions struct {
@@ -39,7 +42,7 @@ func NewRows(opt RowOptions) *Rows {
 	r := &Rows{RowOptions: opt}
 	r.root = &Column{rows: r, role: wholeCell}
 	if opt.Elements {
-		r.root.role = listOfRow
+		r.root.role = rowOrRowList
 	}
 	return r
 }
@@ -66,55 +69,57 @@ func (r *Rows) Survey(data []byte, index int, origin string) error {
 // is valid until that function returns. If Write returns losses, the JSON lacks data. The error is
 // one from the function, or one of the errors of Export.
 func (r *Rows) Write(data []byte, index int, each func(row []byte) error) (losses []Loss, err error) {
-	return r.walk(data, index, &rowWriter{Rows: r, each: each})
+	return r.walk(data, index, &rowWriter{Rows: r, emit: each})
 }
 
 // rowWriter is the state that a Writer has for one value of Rows.
 type rowWriter struct {
 	*Rows
-	each    func(row []byte) error // nil during the survey
-	err     error                  // from the function each
+	emit    func(row []byte) error // nil during the survey
+	err     error                  // from emit
 	isList  bool                   // the value is a list whose elements are rows
 	written int                    // number of these rows that are done
 }
 
+func (r *rowWriter) isSurvey() bool { return r.emit == nil }
+
+// walk runs one pass, that of Survey or that of Write, over a root of a unit.
 func (r *Rows) walk(data []byte, index int, rows *rowWriter) (losses []Loss, err error) {
 	newWriter := func() *Writer {
-		e := newExporter(ExportOptions{Column: r.Column})
-		e.rows = rows
-		return &Writer{Options: MarshalOptions{Result: true, Unexported: true}.withDefaults(), export: e}
+		exp := newExporter(ExportOptions{Column: r.Column})
+		exp.rows = rows
+		return &Writer{Options: MarshalOptions{Result: true, Unexported: true}.withDefaults(), export: exp}
 	}
 	w := newWriter()
-	j, err := w.write(data, index)
-	// If the value may contain itself, repeat with cycle detection, which is slower.
-	if _, large := errors.AsType[*codec.LimitError](err); large || errors.Is(err, errMaybeCycle) {
+	text, err := w.write(data, index)
+	if mayBeCycle(err) { // repeat with cycle detection, which is slower
 		w = newWriter()
-		w.open = map[valueKey]int{}
-		j, err = w.write(data, index)
+		w.ancestors = map[valueKey]int{}
+		text, err = w.write(data, index)
 	}
-	if err != nil || rows.each == nil {
+	if err != nil || rows.isSurvey() {
 		return nil, err
 	}
 	if !rows.isList {
-		err = codec.Caught(func() { rows.writeWhole(j) })
+		err = codec.Caught(func() { rows.writeWhole(text) })
 	}
-	return w.export.own.list, cmp.Or(err, rows.err)
+	return w.export.losses.list, cmp.Or(err, rows.err)
 }
 
 // writeWhole passes on the JSON of a value that is no slice or array. It can still be a list, as a
 // matrix is.
-func (r *rowWriter) writeWhole(j []byte) {
-	if r.Elements && j[0] == 'n' && r.root.Kind == ListColumn { // a nil pointer or interface among lists
+func (r *rowWriter) writeWhole(text []byte) {
+	if r.Elements && text[0] == 'n' && r.root.Kind == ListColumn { // a nil pointer or interface among lists
 		return
 	}
-	if !r.Elements || j[0] != '[' {
-		r.err = r.each(j)
+	if !r.Elements || text[0] != '[' {
+		r.err = r.emit(text)
 		return
 	}
-	list := Parse(j)
+	list := Parse(text)
 	for _, element := range list.each(list.Root) {
 		if r.err == nil {
-			r.err = r.each(list.raw(element))
+			r.err = r.emit(list.raw(element))
 		}
 	}
 }
@@ -122,28 +127,28 @@ func (r *rowWriter) writeWhole(j []byte) {
 // takesRows reports whether the elements of a list at the current place are rows. That is so if
 // only pointers lead from the root to the list.
 func (w *Writer) takesRows() bool {
-	e := w.export
-	if e == nil || e.rows == nil || !e.rows.Elements {
+	exp := w.export
+	if exp == nil || exp.rows == nil || !exp.rows.Elements {
 		return false
 	}
-	return !slices.ContainsFunc(e.steps, func(s exportStep) bool { return s.kind != codec.Invalid })
+	return !slices.ContainsFunc(exp.steps, func(s exportStep) bool { return s.kind != codec.Invalid })
 }
 
 // rowList is like list, but passes on each element, so that the writer never holds more.
-func (w *Writer) rowList(t, n int) {
-	r := w.export.rows
-	r.isList = true
+func (w *Writer) rowList(typ, n int) {
+	rows := w.export.rows
+	rows.isList = true
 	w.enter()
 	// The attempt with cycle detection skips the rows that the first attempt has passed on.
-	w.SkipElements(t, r.written, 0)
-	for ; r.written < n && r.err == nil; r.written++ {
-		if w.open != nil {
-			w.path[len(w.path)-1] = "[" + strconv.Itoa(r.written) + "]"
+	w.SkipElements(typ, rows.written, 0)
+	for ; rows.written < n && rows.err == nil; rows.written++ {
+		if w.ancestors != nil {
+			w.path[len(w.path)-1] = "[" + strconv.Itoa(rows.written) + "]"
 		}
-		w.export.at(exportStep{kind: codec.Slice, index: r.written})
-		w.value(t, true)
-		if r.each != nil {
-			r.err = r.each(w.out)
+		w.export.setStep(exportStep{kind: codec.Slice, index: rows.written})
+		w.value(typ, isAddressable)
+		if !rows.isSurvey() {
+			rows.err = rows.emit(w.out)
 		}
 		w.out = w.out[:0]
 	}
@@ -151,57 +156,58 @@ func (w *Writer) rowList(t, n int) {
 }
 
 // column returns the column of the current value.
-func (w *Writer) column() *Column { return w.export.rows.root.follow(w.export.steps) }
+func (w *Writer) column() *Column { return w.export.rows.root.columnAt(w.export.steps) }
 
-// columnName returns the name of the column for a field of struct type t.
-func (w *Writer) columnName(t int, field string) string {
-	return cmp.Or(w.exportedType(t).columns[field], field)
+// columnName returns the name of the column for a field of struct type typ.
+func (w *Writer) columnName(typ int, field string) string {
+	return cmp.Or(w.exportedType(typ).columns[field], field)
 }
 
-// rowValue handles the value of type t at the current offset for Rows. During the survey it adds
+// rowValue handles the value of type typ at the current offset for Rows. During the survey it adds
 // the value to its column. It reports whether it has read the value; otherwise the caller writes it
 // in the usual way.
-func (w *Writer) rowValue(t int) bool {
-	e, d, begin := w.export, &w.Descs[t], w.Offset
-	isSurvey := e.rows.each == nil
+func (w *Writer) rowValue(typ int) bool {
+	exp, desc := w.export, &w.Descs[typ]
+	begin := w.Offset
+	isSurvey := exp.rows.isSurvey()
 	// Declaring a type also declares its fields and elements. That leaves the root and the entries
 	// of a map, because each key of a row is a column of its own.
-	isUndeclared := len(e.steps) == 0 || e.steps[len(e.steps)-1].kind == codec.Map
+	isUndeclared := len(exp.steps) == 0 || exp.steps[len(exp.steps)-1].kind == codec.Map
 	if isSurvey && isUndeclared {
-		w.declare(w.column(), t, nil)
+		w.declare(w.column(), typ, nil)
 	}
 	switch {
-	case isRealKind(d.Kind) && isSurvey:
-		w.column().addNumber(w.readMisfits(d.Kind))
+	case isRealKind(desc.Kind) && isSurvey:
+		w.column().addNumber(w.readMisfits(desc.Kind))
 		return true
-	case d.Kind == codec.Float32, d.Kind == codec.Float64:
-		w.rowFloat(d.Kind)
+	case desc.Kind == codec.Float32, desc.Kind == codec.Float64:
+		w.rowFloat(desc.Kind)
 		return true
-	case isRealKind(d.Kind):
-		w.basic(d)
+	case isRealKind(desc.Kind):
+		w.basic(desc)
 		return true
-	case d.Kind == codec.Opaque && isTime(d): // the search for its methods would take ten times as long
+	case desc.Kind == codec.Opaque && isTime(desc): // a shortcut: the search for its methods would take ten times as long
 		w.rowTime()
 		return true
-	case d.Kind == codec.Interface && isSurvey:
+	case desc.Kind == codec.Interface && isSurvey:
 		if held, ok := w.InterfaceType(); ok {
 			w.declare(w.column(), held, nil)
 		}
-	case d.Kind == codec.Slice && w.takesRows() && !HoldsJSON(d): // nil has no rows
-		e.rows.isList = true
-	case d.Kind == codec.Opaque && !w.hasOwnForm(t, true) && !w.ReadsZero(t, false): // such as a random generator
-		e.lose(LostContent, "")
+	case desc.Kind == codec.Slice && w.takesRows() && !HoldsJSON(desc): // also if it is nil, and so has no rows
+		exp.rows.isList = true
+	case desc.Kind == codec.Opaque && !w.hasOwnForm(typ, isAddressable) && !w.ReadsZero(typ, keepSign): // such as a random generator
+		exp.addLoss(LostContent, "")
 	}
 	w.Offset = begin
 	return false
 }
 
 // readMisfits reads a number, and returns the types that cannot hold it.
-func (w *Writer) readMisfits(k codec.Kind) numberTypes {
+func (w *Writer) readMisfits(kind codec.Kind) numberTypes {
 	var n int64
-	switch k {
+	switch kind {
 	case codec.Float32, codec.Float64:
-		return floatMisfits(w.Float(k))
+		return floatMisfits(w.Float(kind))
 	case codec.Int8:
 		n = int64(int8(w.Byte()))
 	case codec.Uint8:
@@ -216,8 +222,9 @@ func (w *Writer) readMisfits(k codec.Kind) numberTypes {
 
 // rowFloat writes a float with the digits that the type of its column needs. The float32 0.1 is
 // 0.10000000149011612 in a column of float64.
-func (w *Writer) rowFloat(k codec.Kind) {
-	f, size, isFloat := w.Float(k), codec.BasicTypes[k].Bits(), true
+func (w *Writer) rowFloat(kind codec.Kind) {
+	f := w.Float(kind)
+	size, isFloat := codec.BasicTypes[kind].Bits(), true
 	if c := w.column(); c.Kind == NumberColumn {
 		size, isFloat, _ = c.Number()
 	}
@@ -233,11 +240,11 @@ func (w *Writer) rowFloat(k codec.Kind) {
 
 // rowTime writes a time. RFC 3339 lacks the seconds of historic offsets, so such a time is in UTC.
 func (w *Writer) rowTime() {
-	t, err := codec.ParseClock(w.Bytes(w.Count(1)))
+	t, err := codec.ParseClock(w.readBlob())
 	if err != nil {
 		w.Fail("time.Time: %v", err)
 	}
-	if w.export.rows.each == nil {
+	if w.export.rows.isSurvey() {
 		w.column().addTime(t)
 		return
 	}

@@ -23,7 +23,7 @@ func fieldsWithUnexported[T comparable](t T, shape func(T) Shape[T]) []Field[T] 
 		hasJSON := holdsData(f, shape) && kind != codec.Function && kind != codec.Chan && f.Name != codec.UnknownField
 		isTaken := slices.ContainsFunc(fields, func(other Field[T]) bool { return strings.EqualFold(other.Name, f.Name) })
 		if f.Fate == jsonfields.Unexported && hasJSON && !isTaken && !leadsIntoLibrary(t, f.Path, shape) {
-			fields = append(fields, Field[T]{Name: f.Name, Path: f.Path, Type: f.Type, fills: &gap{typeKey(shape(t)), i}})
+			fields = append(fields, Field[T]{Name: f.Name, Path: f.Path, Type: f.Type, gap: &gap{typ: typeKey(shape(t)), field: i}})
 		}
 	}
 	slices.SortFunc(fields, func(a, b Field[T]) int { return slices.Compare(a.Path, b.Path) })
@@ -79,26 +79,27 @@ func typeKey[T comparable](s Shape[T]) string {
 	return strings.Join(words, " ")
 }
 
-// open records a gap, unless some object has filled it.
-func (g Gaps) open(at gap) {
+// record adds a gap, unless a key has already filled that field.
+func (g Gaps) record(at gap) {
 	if _, isKnown := g[at]; g != nil && !isKnown {
 		g[at] = true
 	}
 }
 
-// openFields records a gap for each field of a struct that has data, and for which lacks is true.
-func openFields[T comparable](g Gaps, t T, shape func(T) Shape[T], lacks func(jsonfields.Field[T]) bool) {
+// recordFieldGaps records a gap for each field of a struct that has data, and for which lacks is
+// true.
+func recordFieldGaps[T comparable](g Gaps, t T, shape func(T) Shape[T], lacks func(jsonfields.Field[T]) bool) {
 	for i, f := range AllFields(t, shape) {
 		if lacks(f) && holdsData(f, shape) {
-			g.open(gap{typeKey(shape(t)), i})
+			g.record(gap{typeKey(shape(t)), i})
 		}
 	}
 }
 
 // IsEmpty reports whether the text has no gap.
 func (g Gaps) IsEmpty() bool {
-	for _, isOpen := range g {
-		if isOpen {
+	for _, isGap := range g {
+		if isGap {
 			return false
 		}
 	}
@@ -106,23 +107,23 @@ func (g Gaps) IsEmpty() bool {
 }
 
 // recordGaps records the fields that the JSON of a struct lacks, although no tag asks for that.
-func (w *Writer) recordGaps(t int, written []jsonFieldInfo) {
-	info := w.typeInfo(t)
+func (w *Writer) recordGaps(typ int, written []jsonFieldInfo) {
+	info := w.typeInfo(typ)
 	if w.Options.Gaps == nil || info.hasRecordedGaps {
 		return
 	}
 	info.hasRecordedGaps = true
-	openFields(w.Options.Gaps, t, w.Shape, func(f jsonfields.Field[int]) bool {
+	recordFieldGaps(w.Options.Gaps, typ, w.Shape, func(f jsonfields.Field[int]) bool {
 		isWritten := slices.ContainsFunc(written, func(x jsonFieldInfo) bool { return slices.Equal(x.Path, f.Path) })
 		return !isWritten && f.Fate != jsonfields.Skipped
 	})
 }
 
-// GapsIn returns the fields of type t that are gaps, and reports whether its values are gaps as a
+// GapsIn returns the fields of type typ that are gaps, and reports whether its values are gaps as a
 // whole. If g is nil, the gaps are the fields that encoding/json leaves out.
-func (w *Writer) GapsIn(g Gaps, t int) (fields []jsonfields.Field[int], isWhole bool) {
-	key := typeKey(w.Shape(t))
-	for i, f := range AllFields(t, w.Shape) {
+func (w *Writer) GapsIn(g Gaps, typ int) (fields []jsonfields.Field[int], isWhole bool) {
+	key := typeKey(w.Shape(typ))
+	for i, f := range AllFields(typ, w.Shape) {
 		isHidden := f.Fate != jsonfields.Shown && holdsData(f, w.Shape)
 		if g[gap{key, i}] || (g == nil && isHidden) {
 			fields = append(fields, f)

@@ -15,6 +15,10 @@ import (
 	"farm/internal/value/codec"
 )
 
+// This file writes the shortened JSON that people see of an encoded variable. The method show
+// handles one value: typ is the number of its type in the unit, path its place for a later "$ref",
+// and depth its nesting. Unlike Writer, a view never fails at a cycle or at a limit.
+
 // View returns the root of a unit with the given index as JSON for people. Nothing decodes it,
 // because it loses information:
 //
@@ -28,30 +32,31 @@ import (
 // The error is a *codec.CorruptError.
 func View(data []byte, index int, lim ViewLimits) (j json.RawMessage, err error) {
 	defer codec.RecoverError(&err)
-	v := view{UnitReader: codec.UnitReader{Reader: codec.Reader{Data: data}}, lim: lim.withDefaults(), seen: map[shownPart]string{}}
+	v := view{UnitReader: codec.UnitReader{Reader: codec.Reader{Data: data}}, limits: lim.withDefaults(), seen: map[shownPart]string{}}
 	roots := v.IndexObjects()
 	if index < 0 || index >= len(roots) {
 		return nil, fmt.Errorf("value: root %d of %d", index, len(roots))
 	}
-	v.seen[shownPart{obj: index, n: 1}] = "$" // the root, to which a pointer can lead back
+	v.seen[shownPart{object: index, count: 1}] = "$" // the root, to which a pointer can lead back
 	v.Offset = v.Objects[index].Offset
 	v.show(roots[index], "$", 0)
 	return v.out, nil
 }
 
-// shownPart identifies a part of an object: n elements from offset at.
+// shownPart identifies the target of a reference: count elements from an offset in one of the
+// unit's objects. The offset is 0 for a pointer to a whole object, and a map has only its object.
 type shownPart struct {
-	obj, at, n int
-	slice      bool
+	object, offset, count int
+	isSlice               bool
 }
 
 // view writes the JSON view of one unit.
 type view struct {
 	codec.UnitReader
-	lim   ViewLimits
-	seen  map[shownPart]string // path at which each part was shown first
-	names map[*codec.TypeDesc]viewNames
-	out   []byte
+	limits ViewLimits
+	seen   map[shownPart]string // path at which each part was shown first
+	names  map[*codec.TypeDesc]viewNames
+	out    []byte
 }
 
 // viewNames has the names of a struct's fields in a view. fields has one for each field, and "" for
@@ -59,27 +64,27 @@ type view struct {
 type viewNames struct{ fields, all []string }
 
 // structNames returns the names of the fields of a struct.
-func (v *view) structNames(d *codec.TypeDesc) viewNames {
-	if s, there := v.names[d]; there {
-		return s
+func (v *view) structNames(desc *codec.TypeDesc) viewNames {
+	if names, isCached := v.names[desc]; isCached {
+		return names
 	}
-	fields := make([]viewField, len(d.Fields))
-	for i, f := range d.Fields {
+	fields := make([]viewField, len(desc.Fields))
+	for i, f := range desc.Fields {
 		fields[i] = viewField{name: f.Name, tag: f.Tag}
-		if in := &v.Descs[f.Type]; f.Embedded && in.Kind == codec.Struct && !errorStructs[in.Pkg+"."+in.Name] {
-			fields[i].inner = v.structNames(in).all
+		if fieldType := &v.Descs[f.Type]; f.Embedded && fieldType.Kind == codec.Struct && !errorStructs[fieldType.Pkg+"."+fieldType.Name] {
+			fields[i].inner = v.structNames(fieldType).all
 		}
 	}
-	var s viewNames
-	s.fields, s.all = chooseViewNames(fields)
+	var names viewNames
+	names.fields, names.all = chooseViewNames(fields)
 	if v.names == nil {
 		v.names = map[*codec.TypeDesc]viewNames{}
 	}
-	v.names[d] = s
-	return s
+	v.names[desc] = names
+	return names
 }
 
-func (v *view) full() bool { return len(v.out) >= v.lim.MaxBytes }
+func (v *view) full() bool { return len(v.out) >= v.limits.MaxBytes }
 
 const truncated = `{"$truncated":true}`
 
@@ -87,14 +92,14 @@ func (v *view) put(s string) { v.out = append(v.out, s...) }
 
 // show writes the value at the current offset and moves to its end. When the view is full, the
 // offset no longer matters, because nothing more is read.
-func (v *view) show(t int, path string, depth int) {
-	if v.full() || depth > v.lim.MaxDepth {
-		v.Skip(t, 0)
+func (v *view) show(typ int, path string, depth int) {
+	if v.full() || depth > v.limits.MaxDepth {
+		v.Skip(typ, 0)
 		v.put(truncated)
 		return
 	}
-	d := &v.Descs[t]
-	switch d.Kind {
+	desc := &v.Descs[typ]
+	switch desc.Kind {
 	case codec.Bool:
 		v.put(strconv.FormatBool(v.Bool()))
 	case codec.Int8:
@@ -120,30 +125,30 @@ func (v *view) show(t int, path string, depth int) {
 	case codec.String:
 		v.text(v.Text())
 	default:
-		v.showComposite(d, path, depth)
+		v.showComposite(desc, path, depth)
 	}
 }
 
-func (v *view) showComposite(d *codec.TypeDesc, path string, depth int) {
-	switch d.Kind {
+func (v *view) showComposite(desc *codec.TypeDesc, path string, depth int) {
+	switch desc.Kind {
 	case codec.Opaque:
-		v.opaque(d, v.Bytes(v.Count(1)))
+		v.opaque(desc, v.Bytes(v.Count(1)))
 	case codec.Array:
-		v.list(d.Elem, d.Len, path, depth)
+		v.list(desc.Elem, desc.Len, path, depth)
 	case codec.Struct:
-		v.object(d, path, depth)
+		v.object(desc, path, depth)
 	case codec.Interface:
-		if t, ok := v.InterfaceType(); ok {
-			v.show(t, path, depth)
+		if typ, ok := v.InterfaceType(); ok {
+			v.show(typ, path, depth)
 			return
 		}
 		v.put("null")
 	case codec.Function:
 		v.showFunc()
 	case codec.Refused:
-		v.Fail("a value of type %s", d.Text)
+		v.Fail("a value of type %s", desc.Text)
 	default:
-		v.showReferenced(d, v.ReadRef(d), path, depth)
+		v.showReferenced(desc, v.ReadRef(desc), path, depth)
 	}
 }
 
@@ -169,7 +174,7 @@ func (v *view) number(f float64, bits int) {
 
 // text writes a string, or its beginning if there is not enough space.
 func (v *view) text(s string) {
-	remaining := max(v.lim.MaxBytes-len(v.out), 0)
+	remaining := max(v.limits.MaxBytes-len(v.out), 0)
 	if len(s) <= remaining {
 		v.out = plainjson.AppendText(v.out, s)
 		return
@@ -182,13 +187,15 @@ func (v *view) text(s string) {
 	v.put(`,"$truncated":true}`)
 }
 
-func (v *view) opaque(d *codec.TypeDesc, b []byte) {
-	var shown any = b
-	if rt := codec.StdTypes[d.Pkg+"."+d.Name]; rt != nil {
-		if pl := codec.PlanOfReflect(rt); pl.Kind == codec.Opaque {
+// opaque writes a value with an encoding of its own, such as a time. It shows the encoded bytes if
+// this process lacks the type.
+func (v *view) opaque(desc *codec.TypeDesc, encoded []byte) {
+	var shown any = encoded
+	if stdType := codec.StdTypes[desc.Pkg+"."+desc.Name]; stdType != nil {
+		if plan := codec.PlanOfReflect(stdType); plan.Kind == codec.Opaque {
 			var err error
-			if shown, err = pl.Encoding.ToJSON(b); err != nil {
-				v.Fail("%s.%s: %v", d.Pkg, d.Name, err)
+			if shown, err = plan.Encoding.ToJSON(encoded); err != nil {
+				v.Fail("%s.%s: %v", desc.Pkg, desc.Name, err)
 			}
 		}
 	}
@@ -196,20 +203,20 @@ func (v *view) opaque(d *codec.TypeDesc, b []byte) {
 		v.text(s)
 		return
 	}
-	j, err := json.Marshal(shown)
+	text, err := json.Marshal(shown)
 	if err != nil {
-		v.Fail("%s.%s: %v", d.Pkg, d.Name, err)
+		v.Fail("%s.%s: %v", desc.Pkg, desc.Name, err)
 	}
-	if len(j) > v.lim.MaxBytes-len(v.out) {
+	if len(text) > v.limits.MaxBytes-len(v.out) {
 		v.put(truncated)
 		return
 	}
-	v.out = append(v.out, j...)
+	v.out = append(v.out, text...)
 }
 
-// list writes n consecutive values of type t.
-func (v *view) list(t, n int, path string, depth int) {
-	if v.Descs[t].Kind == codec.Uint8 {
+// list writes n consecutive values of type typ.
+func (v *view) list(typ, n int, path string, depth int) {
+	if v.Descs[typ].Kind == codec.Uint8 {
 		v.base64(v.Bytes(n))
 		return
 	}
@@ -222,7 +229,7 @@ func (v *view) list(t, n int, path string, depth int) {
 			v.put(truncated)
 			break
 		}
-		v.show(t, path+"["+strconv.Itoa(i)+"]", depth+1)
+		v.show(typ, path+"["+strconv.Itoa(i)+"]", depth+1)
 	}
 	v.put("]")
 }
@@ -232,30 +239,30 @@ var errorStructs = map[string]bool{"errors.errorString": true, "fmt.wrapError": 
 
 func (v *view) base64(b []byte) {
 	// base64 needs four characters for three bytes.
-	if remaining := max(v.lim.MaxBytes-len(v.out), 0) / 4 * 3; len(b) > remaining {
+	if remaining := max(v.limits.MaxBytes-len(v.out), 0) / 4 * 3; len(b) > remaining {
 		v.put(`{"$base64":"` + base64.StdEncoding.EncodeToString(b[:remaining]) + `","$truncated":true}`)
 		return
 	}
 	v.put(`"` + base64.StdEncoding.EncodeToString(b) + `"`)
 }
 
-func (v *view) object(d *codec.TypeDesc, path string, depth int) {
-	if errorStructs[d.Pkg+"."+d.Name] && len(d.Fields) > 0 {
-		v.show(d.Fields[0].Type, path, depth)
-		for _, f := range d.Fields[1:] {
+func (v *view) object(desc *codec.TypeDesc, path string, depth int) {
+	if errorStructs[desc.Pkg+"."+desc.Name] && len(desc.Fields) > 0 {
+		v.show(desc.Fields[0].Type, path, depth)
+		for _, f := range desc.Fields[1:] {
 			v.Skip(f.Type, 0)
 		}
 		return
 	}
 	v.put("{")
-	v.members(d, path, depth)
+	v.members(desc, path, depth)
 	v.put("}")
 }
 
 // members writes the fields of a struct. It reports false if the view is full.
-func (v *view) members(d *codec.TypeDesc, path string, depth int) bool {
-	names := v.structNames(d).fields
-	for i, f := range d.Fields {
+func (v *view) members(desc *codec.TypeDesc, path string, depth int) bool {
+	names := v.structNames(desc).fields
+	for i, f := range desc.Fields {
 		if names[i] == "" { // an embedded struct, whose fields appear in this object
 			if !v.members(&v.Descs[f.Type], path, depth) {
 				return false
@@ -277,22 +284,22 @@ func (v *view) members(d *codec.TypeDesc, path string, depth int) bool {
 }
 
 // showReferenced writes the target of a reference.
-func (v *view) showReferenced(d *codec.TypeDesc, r codec.Reference, path string, depth int) {
-	after := v.Offset
-	defer func() { v.Offset = after }()
+func (v *view) showReferenced(desc *codec.TypeDesc, ref codec.Reference, path string, depth int) {
+	afterRef := v.Offset
+	defer func() { v.Offset = afterRef }()
 	switch {
-	case r.Tag == codec.TagNil:
+	case ref.Tag == codec.TagNil:
 		v.put("null")
-	case r.Tag == codec.TagStd:
-		v.text(stdText(r.Name))
-	case d.Kind == codec.Map:
-		if !v.refToShown(shownPart{obj: r.Object}, path) {
-			v.showMap(r.Object, path, depth)
+	case ref.Tag == codec.TagStd:
+		v.text(stdText(ref.Name))
+	case desc.Kind == codec.Map:
+		if !v.refToShown(shownPart{object: ref.Object}, path) {
+			v.showMap(ref.Object, path, depth)
 		}
-	case d.Kind == codec.Slice:
-		v.showSlice(d, r, path, depth)
-	case d.Kind == codec.Pointer:
-		v.showPointer(d, r, path, depth)
+	case desc.Kind == codec.Slice:
+		v.showSlice(desc, ref, path, depth)
+	case desc.Kind == codec.Pointer:
+		v.showPointer(desc, ref, path, depth)
 	default:
 		v.Fail("a reference of unknown kind")
 	}
@@ -310,162 +317,164 @@ func stdText(name string) string {
 
 // refToShown writes a reference to the first place of a part that was shown before. It reports
 // false if the part is new.
-func (v *view) refToShown(e shownPart, path string) bool {
-	if was, ok := v.seen[e]; ok {
+func (v *view) refToShown(part shownPart, path string) bool {
+	if firstPath, ok := v.seen[part]; ok {
 		v.put(`{"$ref":`)
-		v.out = plainjson.AppendText(v.out, was)
+		v.out = plainjson.AppendText(v.out, firstPath)
 		v.put("}")
 		return true
 	}
-	v.seen[e] = path
+	v.seen[part] = path
 	return false
 }
 
-func (v *view) showPointer(d *codec.TypeDesc, r codec.Reference, path string, depth int) {
-	if r.Tag == codec.TagEmpty {
+func (v *view) showPointer(desc *codec.TypeDesc, ref codec.Reference, path string, depth int) {
+	if ref.Tag == codec.TagEmpty {
 		v.put("{}")
 		return
 	}
-	e := shownPart{obj: r.Object, n: 1}
-	t := v.Objects[r.Object].Type
-	v.Offset = v.Objects[r.Object].Offset
-	if r.Tag == codec.TagInterior {
-		t, _ = v.SeekRef(r)
-		e = shownPart{obj: r.Object, at: v.Offset, n: 1}
-	} else if v.Objects[r.Object].Form != codec.FormSingle {
+	part := shownPart{object: ref.Object, count: 1}
+	targetType := v.Objects[ref.Object].Type
+	v.Offset = v.Objects[ref.Object].Offset
+	if ref.Tag == codec.TagInterior {
+		targetType, _ = v.SeekRef(ref)
+		part = shownPart{object: ref.Object, offset: v.Offset, count: 1}
+	} else if v.Objects[ref.Object].Form != codec.FormSingle {
 		v.Fail("a pointer to an array of objects")
 	}
-	if v.refToShown(e, path) {
+	if v.refToShown(part, path) {
 		return
 	}
-	if d.Kind == codec.Pointer && v.Descs[d.Elem].Kind == codec.Array && t != d.Elem { // a slice that was converted to an array
-		v.list(v.Descs[d.Elem].Elem, v.maxElements(v.Descs[d.Elem].Len, t), path, depth)
+	if desc.Kind == codec.Pointer && v.Descs[desc.Elem].Kind == codec.Array && targetType != desc.Elem { // a slice that was converted to an array
+		v.list(v.Descs[desc.Elem].Elem, v.maxElements(v.Descs[desc.Elem].Len, targetType), path, depth)
 		return
 	}
-	v.show(t, path, depth+1)
+	v.show(targetType, path, depth+1)
 }
 
-// maxElements returns n, or the number of elements of type t that the remaining data can have if
+// maxElements returns n, or the number of elements of type typ that the remaining data can have if
 // that is less.
-func (v *view) maxElements(n, t int) int {
-	if m := v.Descs[t].MinSize; m > 0 {
-		return min(n, v.Remaining()/m)
+func (v *view) maxElements(n, typ int) int {
+	if size := v.Descs[typ].MinSize; size > 0 {
+		return min(n, v.Remaining()/size)
 	}
 	return n
 }
 
-func (v *view) showSlice(d *codec.TypeDesc, r codec.Reference, path string, depth int) {
-	if r.Tag == codec.TagEmpty {
-		if v.Descs[d.Elem].MinSize > 0 {
-			r.Len = 0
+func (v *view) showSlice(desc *codec.TypeDesc, ref codec.Reference, path string, depth int) {
+	if ref.Tag == codec.TagEmpty {
+		if v.Descs[desc.Elem].MinSize > 0 { // only elements without a size can exist without memory
+			ref.Len = 0
 		}
-		v.list(d.Elem, r.Len, path, depth)
+		v.list(desc.Elem, ref.Len, path, depth)
 		return
 	}
-	o := &v.Objects[r.Object]
-	t, n := o.Type, o.Count
-	v.Offset = o.Offset
-	if r.Tag == codec.TagInterior {
-		t, n = v.SeekRef(r)
-	} else if o.Form != codec.FormArray {
+	object := &v.Objects[ref.Object]
+	targetType, available := object.Type, object.Count
+	v.Offset = object.Offset
+	if ref.Tag == codec.TagInterior {
+		targetType, available = v.SeekRef(ref)
+	} else if object.Form != codec.FormArray {
 		v.Fail("a slice of an object that is not an array")
 	}
-	if r.Len > n || v.Descs[t].Kind != v.Descs[d.Elem].Kind {
-		v.Fail("a slice of %d elements where there are %d", r.Len, n)
+	if ref.Len > available || v.Descs[targetType].Kind != v.Descs[desc.Elem].Kind {
+		v.Fail("a slice of %d elements where there are %d", ref.Len, available)
 	}
-	if r.Len > 0 && v.refToShown(shownPart{obj: r.Object, at: v.Offset, n: r.Len, slice: true}, path) {
+	if ref.Len > 0 && v.refToShown(shownPart{object: ref.Object, offset: v.Offset, count: ref.Len, isSlice: true}, path) {
 		return
 	}
-	v.list(t, r.Len, path, depth)
+	v.list(targetType, ref.Len, path, depth)
 }
 
 // mapEntry has the offsets of a map entry, and the text of its key if the key has a basic type.
 type mapEntry struct {
-	name     string
-	number   float64 // number in the key, for sorting
-	key, val int
+	name                   string
+	number                 float64 // number in the key, for sorting
+	keyOffset, valueOffset int
 }
 
-func (v *view) showMap(obj int, path string, depth int) {
-	o := &v.Objects[obj]
-	d := &v.Descs[o.Type]
-	es, basic := v.entries(o, d)
+// showMap writes the map that is the unit's object with this number: as a JSON object if its keys
+// have a basic type, and otherwise as a list of [key, value].
+func (v *view) showMap(number int, path string, depth int) {
+	object := &v.Objects[number]
+	desc := &v.Descs[object.Type]
+	entries, hasBasicKeys := v.entries(object, desc)
 	open, end := "[", "]"
-	if basic {
+	if hasBasicKeys {
 		open, end = "{", "}"
 	}
 	v.put(open)
-	for i, e := range es {
+	for i, entry := range entries {
 		if i > 0 {
 			v.put(",")
 		}
 		if v.full() {
-			if basic {
+			if hasBasicKeys {
 				v.put(`"$truncated":true`)
 			} else {
 				v.put(truncated)
 			}
 			break
 		}
-		if basic {
-			v.out = plainjson.AppendText(v.out, e.name)
+		if hasBasicKeys {
+			v.out = plainjson.AppendText(v.out, entry.name)
 			v.put(":")
-			v.Offset = e.val
-			v.show(d.Elem, path+"["+strconv.Quote(e.name)+"]", depth+1)
+			v.Offset = entry.valueOffset
+			v.show(desc.Elem, path+"["+strconv.Quote(entry.name)+"]", depth+1)
 			continue
 		}
 		v.put("[")
-		v.Offset = e.key
-		v.show(d.Key, path+"[key "+strconv.Itoa(i)+"]", depth+2)
+		v.Offset = entry.keyOffset
+		v.show(desc.Key, path+"[key "+strconv.Itoa(i)+"]", depth+2)
 		v.put(",")
-		v.Offset = e.val
-		v.show(d.Elem, path+"[value "+strconv.Itoa(i)+"]", depth+2)
+		v.Offset = entry.valueOffset
+		v.show(desc.Elem, path+"[value "+strconv.Itoa(i)+"]", depth+2)
 		v.put("]")
 	}
 	v.put(end)
 }
 
-// entries returns the entries of a map. If basic is set, the keys have a basic type and the
-// entries are sorted by them.
-func (v *view) entries(o *codec.UnitObject, d *codec.TypeDesc) (es []mapEntry, basic bool) {
-	k := v.Descs[d.Key].Kind
-	basic = k <= codec.String
-	v.Offset = o.Offset
-	for range o.Count {
-		e := mapEntry{key: v.Offset}
-		v.Skip(d.Key, 0)
-		e.val = v.Offset
-		v.Skip(d.Elem, 0)
-		if basic {
-			e.name, e.number = v.keyName(k, d.Key, e)
+// entries returns the entries of a map. If the keys have a basic type, the entries are sorted by
+// them.
+func (v *view) entries(object *codec.UnitObject, desc *codec.TypeDesc) (entries []mapEntry, hasBasicKeys bool) {
+	keyKind := v.Descs[desc.Key].Kind
+	hasBasicKeys = keyKind <= codec.String
+	v.Offset = object.Offset
+	for range object.Count {
+		entry := mapEntry{keyOffset: v.Offset}
+		v.Skip(desc.Key, 0)
+		entry.valueOffset = v.Offset
+		v.Skip(desc.Elem, 0)
+		if hasBasicKeys {
+			entry.name, entry.number = v.keyName(keyKind, desc.Key, entry)
 		}
-		es = append(es, e)
+		entries = append(entries, entry)
 	}
-	if basic {
-		slices.SortStableFunc(es, func(a, b mapEntry) int {
-			if a.number != b.number {
-				if a.number < b.number {
-					return -1
-				}
-				return 1
+	if hasBasicKeys {
+		slices.SortStableFunc(entries, func(a, b mapEntry) int {
+			switch {
+			case a.number == b.number:
+				return strings.Compare(a.name, b.name)
+			case a.number < b.number:
+				return -1
 			}
-			return strings.Compare(a.name, b.name)
+			return 1
 		})
 	}
-	return es, basic
+	return entries, hasBasicKeys
 }
 
 // keyName returns a basic key as text, and its number for sorting.
-func (v *view) keyName(k codec.Kind, t int, e mapEntry) (name string, num float64) {
-	atKey := codec.UnitReader{Reader: codec.Reader{Data: v.Data, Offset: e.key}, Descs: v.Descs}
-	sub := view{UnitReader: atKey, lim: ViewLimits{MaxDepth: 1, MaxBytes: math.MaxInt}}
-	if k == codec.String {
+func (v *view) keyName(kind codec.Kind, typ int, entry mapEntry) (name string, number float64) {
+	atKey := codec.UnitReader{Reader: codec.Reader{Data: v.Data, Offset: entry.keyOffset}, Descs: v.Descs}
+	sub := view{UnitReader: atKey, limits: ViewLimits{MaxDepth: 1, MaxBytes: math.MaxInt}}
+	if kind == codec.String {
 		return sub.Text(), 0
 	}
-	sub.show(t, "", 0)
+	sub.show(typ, "", 0)
 	name = strings.Trim(string(sub.out), `"`)
-	num, _ = strconv.ParseFloat(name, 64)
-	return name, num
+	number, _ = strconv.ParseFloat(name, 64)
+	return name, number
 }
 
 // showFunc writes a function value as the name of its code.

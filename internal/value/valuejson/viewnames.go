@@ -5,10 +5,10 @@ import (
 	"strings"
 )
 
-// A view names struct fields as encoding/json does: by the json tag, or else by the Go name. It
-// shows the fields of an embedded struct among the fields of the outer struct. If this would give
-// two fields the same name, the view uses the Go name or keeps the embedded struct separate, so
-// that it hides no value.
+// A view, the JSON that View writes for people, names struct fields as encoding/json does: by the
+// json tag, or else by the Go name. It shows the fields of an embedded struct among the fields of
+// the outer struct. If this would give two fields the same name, the view uses the Go name or keeps
+// the embedded struct separate, so that it hides no value.
 
 // viewField has the properties of a field that determine its name in a view.
 type viewField struct {
@@ -30,11 +30,14 @@ func chooseViewNames(fields []viewField) (names, all []string) {
 			taken[tag]++
 		}
 	}
+	// A tag renames its field if no other field claims that name.
 	for i, f := range fields {
 		if tag := tagName(f.tag); tag != "" && taken[tag] == 1 {
 			names[i] = tag
 		}
 	}
+	// An embedded struct claims the names of its fields too, unless a tag makes it an ordinary
+	// field.
 	for i, f := range fields {
 		if tagName(f.tag) == "" {
 			for _, n := range f.inner {
@@ -47,11 +50,11 @@ func chooseViewNames(fields []viewField) (names, all []string) {
 	for i, f := range fields {
 		// A field keeps a key of its own unless it is an embedded struct whose names are all
 		// unique.
-		clash := len(f.inner) == 0
+		keepsKey := len(f.inner) == 0
 		for _, n := range f.inner {
-			clash = clash || taken[n] > 1
+			keepsKey = keepsKey || taken[n] > 1
 		}
-		if clash {
+		if keepsKey {
 			all = append(all, names[i])
 			continue
 		}

@@ -16,11 +16,11 @@ const MaxPatterns = 100
 // patternMarks has the characters that are special in a pattern.
 const patternMarks = `*?[\`
 
-// Filter decides whether a name belongs to a group. A nil Filter is no condition.
+// Filter decides whether a name belongs to a group. A nil Filter accepts all names.
 type Filter struct {
 	names    map[string]bool
 	patterns []string
-	prefix   string
+	prefix   string // with which all names and patterns begin
 }
 
 // NewFilter returns the filter for a name or a group, and nil for an empty text.

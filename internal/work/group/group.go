@@ -1,6 +1,6 @@
 // Package group reads the text that selects several namespaces: names, patterns and ranges,
-// separated by commas. Clients and nodes share it, so a text selects the same names everywhere. It
-// never asks which namespaces exist.
+// separated by commas, as in "a,b*,c{0..3}". Clients and nodes share it, so a text selects the same
+// names everywhere. It never asks which namespaces exist.
 package group
 
 import (
@@ -93,12 +93,12 @@ func cutPart(text string) (part, rest string, found bool) {
 // expandRanges returns the names that the ranges of a pattern stand for. The last range varies
 // fastest.
 func expandRanges(pattern string, limit int) ([]string, error) {
-	before, rest, found := strings.Cut(pattern, "{")
+	before, rest, hasRange := strings.Cut(pattern, "{")
 	inside, after, closed := strings.Cut(rest, "}")
-	if strings.Contains(before, "}") || found && !closed {
+	if strings.Contains(before, "}") || (hasRange && !closed) {
 		return nil, fmt.Errorf("%q has an unmatched brace", pattern)
 	}
-	if !found {
+	if !hasRange {
 		return []string{pattern}, nil
 	}
 	tails, err := expandRanges(after, limit)
@@ -113,9 +113,9 @@ func expandRanges(pattern string, limit int) ([]string, error) {
 		return nil, limitErrorf("%q selects more than %d namespaces", pattern, limit)
 	}
 	out := make([]string, 0, len(numbers)*len(tails))
-	for _, n := range numbers {
-		for _, t := range tails {
-			out = append(out, before+n+t)
+	for _, number := range numbers {
+		for _, tail := range tails {
+			out = append(out, before+number+tail)
 		}
 	}
 	return out, nil
@@ -123,30 +123,32 @@ func expandRanges(pattern string, limit int) ([]string, error) {
 
 // rangeOf returns the numbers of a range such as "0..3". "00..11" has leading zeros, and "3..0"
 // counts down.
-func rangeOf(s string, limit int) ([]string, error) {
-	from, to, ok := strings.Cut(s, "..")
-	a, err1 := strconv.ParseUint(from, 10, 32)
-	b, err2 := strconv.ParseUint(to, 10, 32)
-	if !ok || err1 != nil || err2 != nil {
-		return nil, fmt.Errorf("{%s} is not a range such as {0..3}", s)
+func rangeOf(text string, limit int) ([]string, error) {
+	from, to, ok := strings.Cut(text, "..")
+	first, firstErr := strconv.ParseUint(from, 10, 32)
+	last, lastErr := strconv.ParseUint(to, 10, 32)
+	if !ok || firstErr != nil || lastErr != nil {
+		return nil, fmt.Errorf("{%s} is not a range such as {0..3}", text)
 	}
 	width := 0
-	if from[0] == '0' && len(from) > 1 || to[0] == '0' && len(to) > 1 {
+	if hasLeadingZero(from) || hasLeadingZero(to) {
 		width = max(len(from), len(to))
 	}
-	if n := max(a, b) - min(a, b) + 1; n > uint64(limit) {
-		return nil, limitErrorf("{%s} selects %d namespaces, the limit is %d", s, n, limit)
+	if n := max(first, last) - min(first, last) + 1; n > uint64(limit) {
+		return nil, limitErrorf("{%s} selects %d namespaces, the limit is %d", text, n, limit)
 	}
 	var out []string
-	for i := a; ; {
+	for i := first; ; {
 		out = append(out, fmt.Sprintf("%0*d", width, i))
 		switch {
-		case i == b:
+		case i == last:
 			return out, nil
-		case i < b:
+		case i < last:
 			i++
 		default:
 			i--
 		}
 	}
 }
+
+func hasLeadingZero(digits string) bool { return len(digits) > 1 && digits[0] == '0' }

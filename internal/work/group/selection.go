@@ -23,14 +23,17 @@ func Selection(names []string) string {
 func firstRange(names []string) (part string, count int) {
 	stem := strings.TrimRight(names[0], "0123456789")
 	digits := names[0][len(stem):]
-	// err is not nil if the name ends with no number, or with a huge one.
-	first, err := strconv.ParseUint(digits, 10, 30)
-	count = 1
-	for err == nil && count < len(names) && names[count] == fmt.Sprintf("%s%0*d", stem, len(digits), int(first)+count) {
-		if digits[0] == '0' && len(digits) > 1 && len(names[count]) > len(names[0]) { // the range would pad all numbers to this width
+	first, err := strconv.ParseUint(digits, 10, 30) // 30 bits, so that first+count fits any int
+	if err != nil {                                 // the name ends with no number, or with a huge one
+		return names[0], 1
+	}
+	for count = 1; count < len(names); count++ {
+		isNext := names[count] == fmt.Sprintf("%s%0*d", stem, len(digits), int(first)+count)
+		// A range such as {08..100} would pad all its numbers to the greater width.
+		widensPadding := hasLeadingZero(digits) && len(names[count]) > len(names[0])
+		if !isNext || widensPadding {
 			break
 		}
-		count++
 	}
 	if count == 1 {
 		return names[0], 1

@@ -19,9 +19,9 @@ func IsGeneratedStep(step string) bool {
 	return len(step) == StepStemLength+len(StepBlanks) && strings.HasSuffix(step, StepBlanks)
 }
 
-// IsGenerated reports whether the ID of a task has the form that farm gives to work without a name,
-// with or without the number of a position or a try. The scheduler uses it, so a change needs a
-// feature level.
+// IsGenerated reports whether the ID of a task has the form that farm generates if the user chooses
+// no ID. A number can follow after "-" or ".", for a position or a try. The scheduler uses this
+// function, so a change needs a feature level.
 func IsGenerated(task string) bool {
 	const length = StepStemLength + len(StepBlanks)
 	// An ID begins with its time, whose first digit is 0 for a thousand years.
@@ -30,12 +30,13 @@ func IsGenerated(task string) bool {
 	}
 	suffix := task[length:]
 	isNumber := len(suffix) > 1 && strings.Contains("-.", suffix[:1]) && strings.Trim(suffix[1:], "0123456789") == ""
-	return strings.Trim(task[:length], IDAlphabet) == "" && (suffix == "" || isNumber)
+	hasOnlyIDDigits := strings.Trim(task[:length], IDAlphabet) == ""
+	return hasOnlyIDDigits && (suffix == "" || isNumber)
 }
 
 // LacksName reports whether a task, or the client's task from which it descends, has a generated
-// ID. A script runs such work again at each start. The scheduler uses it, so a change needs a
-// feature level.
+// ID. A script that starts again cannot recognize such work, and repeats it. The scheduler uses
+// this function, so a change needs a feature level.
 func LacksName(task string) bool {
 	// The ID of a subtask begins with its first ancestor's ID and a slash.
 	root, _, _ := strings.Cut(task, "/")
@@ -46,7 +47,7 @@ func LacksName(task string) bool {
 // change needs a feature level.
 func TaskID(step string, position int) string {
 	const base = len(IDAlphabet)
-	if !IsGeneratedStep(step) || position >= base*base*base {
+	if !IsGeneratedStep(step) || position >= base*base*base { // the blanks hold three digits
 		return step + "-" + strconv.Itoa(position)
 	}
 	digits := []byte{IDAlphabet[position/base/base], IDAlphabet[position/base%base], IDAlphabet[position%base]}

@@ -6,8 +6,10 @@ import (
 	"strings"
 )
 
-// A capability is a string that a worker has and a task needs. LabelCapabilities converts labels to
-// capabilities.
+// A capability is a string that a worker announces, and a need is a capability that a task
+// requires. Its prefix tells its class, as in "handler:resize" or "arch:amd64". This file builds
+// and parses the classes for handlers, kinds, architectures, feature levels, client folders and
+// workers without a sandbox. label.go and grant.go have the other two.
 
 // HandlerPrefix begins the capability that names a handler.
 const HandlerPrefix = "handler:"
@@ -134,9 +136,9 @@ func WithLevel(needs []string, level uint64) []string {
 // sandbox. No task needs it.
 const noSandboxPrefix = "no-sandbox:"
 
-// WithOutsider is appended to the ID of a task's token in its assignment, if another token has
-// started or chosen the task. The result matches no token, so a worker of any release keeps the
-// task in the sandbox.
+// WithOutsider is appended to the ID of a task's token in its assignment, if another token (an
+// outsider) has started or chosen the task. The result matches the owner of no worker (see
+// NoSandboxCapability), so a worker of any release keeps the task in the sandbox.
 const WithOutsider = "+outsider"
 
 // NoSandboxCapability returns the capability of a worker without the sandbox. owner is the only

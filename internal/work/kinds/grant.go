@@ -22,7 +22,8 @@ const (
 	Write   Access = "write"   // to read and change a folder
 )
 
-// Grant is something outside its private folder that a worker offers and a task asks for.
+// Grant is something outside the private folder of a task, which a worker offers and the task asks
+// for.
 type Grant struct {
 	Access Access
 	Folder string // name under which the folder appears in the private folder; empty for Network
@@ -30,12 +31,12 @@ type Grant struct {
 
 // ParseGrant parses "network", "read:NAME" or "write:NAME".
 func ParseGrant(text string) (Grant, error) {
-	access, folder, named := strings.Cut(text, ":")
-	g := Grant{Access(access), folder}
+	access, folder, hasFolder := strings.Cut(text, ":")
+	g := Grant{Access: Access(access), Folder: folder}
 	switch {
-	case g.Access == Network && !named:
+	case g.Access == Network && !hasFolder:
 		return g, nil
-	case g.Access != Read && g.Access != Write || !named:
+	case (g.Access != Read && g.Access != Write) || !hasFolder:
 		return Grant{}, fmt.Errorf("invalid grant %.100q: use network, read:NAME or write:NAME", text)
 	case !validFolderName(folder):
 		return Grant{}, fmt.Errorf("invalid folder name %.100q in a grant: use 1 to %d letters, digits, '.', '_' and '-', and begin with a letter or digit",
@@ -46,12 +47,16 @@ func ParseGrant(text string) (Grant, error) {
 
 func validFolderName(name string) bool {
 	for i, r := range name {
-		plain := r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9'
-		if !plain && (i == 0 || !strings.ContainsRune("._-", r)) {
+		isMark := i > 0 && strings.ContainsRune("._-", r)
+		if !isAlphanumeric(r) && !isMark {
 			return false
 		}
 	}
 	return name != "" && len(name) <= MaxFolderName
+}
+
+func isAlphanumeric(r rune) bool {
+	return (r >= 'a' && r <= 'z') || (r >= 'A' && r <= 'Z') || (r >= '0' && r <= '9')
 }
 
 // String returns the text that ParseGrant reads.
@@ -69,7 +74,7 @@ func (g Grant) Capability() string { return grantPrefix + g.String() }
 // be read.
 func (g Grant) Offered() []string {
 	if g.Access == Write {
-		return []string{Grant{Read, g.Folder}.Capability(), g.Capability()}
+		return []string{Grant{Access: Read, Folder: g.Folder}.Capability(), g.Capability()}
 	}
 	return []string{g.Capability()}
 }
@@ -121,7 +126,8 @@ func GrantNeeds(texts []string) ([]string, error) {
 		if err != nil {
 			return nil, err
 		}
-		if g.Access != Read || !slices.Contains(texts, Grant{Write, g.Folder}.String()) {
+		isImplied := g.Access == Read && slices.Contains(texts, Grant{Access: Write, Folder: g.Folder}.String())
+		if !isImplied {
 			needs = append(needs, g.Capability())
 		}
 	}

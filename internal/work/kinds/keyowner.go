@@ -2,8 +2,9 @@ package kinds
 
 import "fmt"
 
-// OtherOwner returns the reason why a submission cannot take the result of the task that holds its
-// unique key, or "" if it can: both must have the same handler, or none.
+// OtherOwner handles a submission whose unique key is held by another task, the owner. The
+// submission can take the owner's result if both call the same handler, or none. OtherOwner then
+// returns "", and otherwise the reason for the refusal.
 func OtherOwner(key, handler, owner, ownerHandler string) string {
 	if handler == ownerHandler {
 		return ""

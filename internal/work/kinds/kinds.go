@@ -59,6 +59,9 @@ type Kind struct {
 	Secured bool
 }
 
+// unknownLevel is the Level of a kind that this build lacks. No farm reaches it.
+const unknownLevel = math.MaxUint64
+
 // All lists the kinds.
 var All = []*Kind{
 	{Name: Cell, Level: 1, Parts: Code | Function | Namespace | Files | Batch, Right: ByNamespace},
@@ -82,7 +85,7 @@ func Of(name, handler string) *Kind {
 			return k
 		}
 	}
-	return &Kind{Name: Name(name), Level: math.MaxUint64} // the highest level marks an unknown kind
+	return &Kind{Name: Name(name), Level: unknownLevel}
 }
 
 // OfNeeds is like Of, for a record that has its handler only among its needs.
@@ -98,7 +101,7 @@ func (k *Kind) Stated() string {
 }
 
 // Known reports whether this build has the kind.
-func (k *Kind) Known() bool { return k.Level != math.MaxUint64 }
+func (k *Kind) Known() bool { return k.Level != unknownLevel }
 
 // CheckKnown returns an error unless this build has the kind.
 func (k *Kind) CheckKnown() error {

@@ -7,12 +7,11 @@ import (
 	"strings"
 )
 
-// This file converts the labels of workers. Users write KEY=VALUE. The scheduler
-// compares capabilities: strings that a worker has and a task needs, for labels and for
-// handlers.
+// This file converts the labels of workers. Users write KEY=VALUE, and the scheduler compares
+// capabilities: strings such as "label:KEY=VALUE" that a worker has and a task needs.
 
-// prefix is the prefix of a capability that names a label.
-const prefix = "label:"
+// labelPrefix is the prefix of a capability that names a label.
+const labelPrefix = "label:"
 
 // Limits of one label.
 const (
@@ -22,13 +21,12 @@ const (
 
 // CheckLabel returns an error if key and value are not a valid label.
 func CheckLabel(key, value string) error {
-	name := func(r rune) bool {
-		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("._-/", r)
-	}
-	if key == "" || len(key) > MaxLabelKey || strings.ContainsFunc(key, func(r rune) bool { return !name(r) }) {
+	invalidInKey := func(r rune) bool { return !isAlphanumeric(r) && !strings.ContainsRune("._-/", r) }
+	invalidInValue := func(r rune) bool { return r <= ' ' || r == ',' || r == '\x7f' }
+	if key == "" || len(key) > MaxLabelKey || strings.ContainsFunc(key, invalidInKey) {
 		return fmt.Errorf("label key %q is invalid: use 1 to %d letters, digits, '.', '_', '-' and '/'", key, MaxLabelKey)
 	}
-	if value == "" || len(value) > MaxLabelValue || strings.ContainsFunc(value, func(r rune) bool { return r <= ' ' || r == ',' || r == 0x7f }) {
+	if value == "" || len(value) > MaxLabelValue || strings.ContainsFunc(value, invalidInValue) {
 		return fmt.Errorf("label %s: the value %q is invalid: use 1 to %d bytes without spaces and commas", key, value, MaxLabelValue)
 	}
 	return nil
@@ -58,20 +56,20 @@ func ParseLabels(list []string) (map[string]string, error) {
 func LabelCapabilities(labels map[string]string) []string {
 	out := make([]string, 0, len(labels))
 	for k, v := range labels {
-		out = append(out, prefix+k+"="+v)
+		out = append(out, labelPrefix+k+"="+v)
 	}
 	slices.Sort(out)
 	return out
 }
 
 // SplitCapabilities separates capabilities into labels and names of handlers.
-func SplitCapabilities(things []string) (labels map[string]string, handlers []string) {
+func SplitCapabilities(capabilities []string) (labels map[string]string, handlers []string) {
 	labels = map[string]string{}
-	for _, t := range things {
-		if text, ok := strings.CutPrefix(t, prefix); ok {
+	for _, capability := range capabilities {
+		if text, ok := strings.CutPrefix(capability, labelPrefix); ok {
 			k, v, _ := strings.Cut(text, "=")
 			labels[k] = v
-		} else if name, ok := HandlerOf(t); ok {
+		} else if name, ok := HandlerOf(capability); ok {
 			handlers = append(handlers, name)
 		}
 	}

@@ -22,7 +22,7 @@ func ReceiverOf(call string) string {
 // Target has the facts that decide whether a task calls a method.
 type Target struct {
 	Kind               Name   // empty until the leader has stated it
-	Call               string // counts only without a Kind
+	Call               string // the name of the function or method; counts only without a Kind
 	HasOtherCode       bool   // the task has a source, a handler or a command
 	InNamespace, InJob bool
 }
@@ -62,7 +62,7 @@ const callTag = 2<<3 | 2
 
 // WithCallFirst returns the body of a task that calls a method, from its encoded api.Work. Such a
 // body begins with the field call. Protobuf promises no order of fields, so WithCallFirst prepends
-// the field if necessary. A field may occur twice.
+// the field if necessary. Protobuf allows a field to occur twice.
 func WithCallFirst(work []byte, method string) []byte {
 	if string(CallBytes(work)) == method {
 		return work
@@ -71,9 +71,9 @@ func WithCallFirst(work []byte, method string) []byte {
 	return append(append(body, method...), work...)
 }
 
-// CallIn returns the method in a body from WithCallFirst, or "". The scheduler cannot use the API,
-// and reads nothing else of a task's work. Nodes replay stored logs with this function, so its
-// results never change.
+// CallIn returns the method in a body from WithCallFirst, or "". The scheduler cannot import
+// package api to decode the body, and reads nothing else of a task's work. Nodes replay stored logs
+// with this function, so its results never change.
 func CallIn(body []byte) string { return string(CallBytes(body)) }
 
 // CallBytes is CallIn without a copy.
@@ -81,9 +81,10 @@ func CallBytes(body []byte) []byte {
 	if len(body) == 0 || body[0] != callTag {
 		return nil
 	}
-	size, n := binary.Uvarint(body[1:])
-	if n <= 0 || size > uint64(len(body)-1-n) {
+	afterTag := body[1:]
+	size, n := binary.Uvarint(afterTag)
+	if n <= 0 || size > uint64(len(afterTag)-n) {
 		return nil
 	}
-	return body[1+n:][:size]
+	return afterTag[n:][:size]
 }

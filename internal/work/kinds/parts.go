@@ -2,7 +2,8 @@ package kinds
 
 import "fmt"
 
-// Parts is a set of the parts of a task. Parts can be combined with '|'.
+// Parts is a set of the things of which a task consists, such as code and files. They have nothing
+// to do with the parts of a step. Parts can be combined with '|'.
 type Parts uint16
 
 // The parts.
@@ -34,8 +35,8 @@ func (p Parts) If(present bool) Parts {
 	return 0
 }
 
-// first returns the noun of the first part in a set that is not empty.
-func (p Parts) first() string {
+// firstName returns the noun of the first part in a set that is not empty.
+func (p Parts) firstName() string {
 	i := 0
 	for p&(1<<i) == 0 {
 		i++
@@ -48,13 +49,13 @@ func (k *Kind) Has(p Parts) bool { return k.Parts&p == p }
 
 // Check returns an error unless a task of the kind can have exactly these parts.
 func (k *Kind) Check(p Parts) error {
-	switch {
+	switch forbidden, missing := p&^k.Parts, k.Needs&^p; {
 	case !k.Known():
 		return k.CheckKnown()
-	case p&^k.Parts != 0:
-		return fmt.Errorf("a task of the kind %s cannot have %s", k.Name, (p &^ k.Parts).first())
-	case k.Needs&^p != 0:
-		return fmt.Errorf("a task of the kind %s needs %s", k.Name, (k.Needs &^ p).first())
+	case forbidden != 0:
+		return fmt.Errorf("a task of the kind %s cannot have %s", k.Name, forbidden.firstName())
+	case missing != 0:
+		return fmt.Errorf("a task of the kind %s needs %s", k.Name, missing.firstName())
 	}
 	return nil
 }

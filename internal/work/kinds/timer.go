@@ -5,7 +5,9 @@ import (
 	"strings"
 )
 
-// NamedTimers is the number of timers or requests that a sentence names.
+// This file words the lists of an object's timers and open requests in messages for people.
+
+// NamedTimers is the greatest number of timers or requests that one list names.
 const NamedTimers = 5
 
 // TimerTitle names a timer for people. Its method is empty if it is a cell.
@@ -18,7 +20,7 @@ func TimerTitle(id, method string) string {
 
 // TimerList returns a text such as "7 timers: a, b and 5 more", from the number of timers and the
 // titles of the first few. The scheduler stores the text, so the wording must not change.
-func TimerList(count int, titles []string) string { return list("timer", count, titles) }
+func TimerList(count int, titles []string) string { return countedList("timer", count, titles) }
 
 // RequestTitle names a request for people, with the method that gets its reply.
 func RequestTitle(id, replyMethod string) string {
@@ -30,10 +32,10 @@ func RequestList(count int, titles []string) string {
 	if count == 0 {
 		return ""
 	}
-	return list("open request", count, titles)
+	return countedList("open request", count, titles)
 }
 
-func list(noun string, count int, titles []string) string {
+func countedList(noun string, count int, titles []string) string {
 	text := fmt.Sprintf("%d %s", count, noun)
 	if count != 1 {
 		text += "s"

@@ -13,9 +13,9 @@ import (
 // stops between two inputs, and reports the results that it has. New tasks get the unstarted
 // inputs.
 //
-// A large batch is also only a trial. If it fails, the farm discards the attempt and divides the
-// task into batches of the usual size. A trial that cannot yield, for example in a program of an
-// earlier release, fails after TrialTime.
+// The attempt of a large batch is also only a trial. If it fails, the farm discards the attempt and
+// divides the task into batches of the usual size. A trial that cannot yield, for example in a
+// program of an earlier release, fails after TrialTime.
 
 const (
 	// UsualBatch is the greatest number of inputs in a batch that is no trial.
@@ -34,19 +34,19 @@ const (
 )
 
 // IsTrial reports whether the attempt with this number is a trial.
-func IsTrial(w *api.Work, attempt uint32) bool {
-	return w.GetDivisible() && len(w.GetInputs()) > UsualBatch && attempt <= maxTrials
+func IsTrial(work *api.Work, attempt uint32) bool {
+	return work.GetDivisible() && len(work.GetInputs()) > UsualBatch && attempt <= maxTrials
 }
 
 // IsAutomatic reports whether farm has chosen the size of a batch. The stored batches of early
 // releases lack the field Automatic, but no user can choose more than UsualBatch inputs.
-func IsAutomatic(w *api.Work) bool {
-	return w.GetDivisible() && (w.GetAutomatic() || len(w.GetInputs()) > UsualBatch)
+func IsAutomatic(work *api.Work) bool {
+	return work.GetDivisible() && (work.GetAutomatic() || len(work.GetInputs()) > UsualBatch)
 }
 
 // YieldAfter returns the time after which an attempt yields, or 0 if it must run all its inputs.
-func YieldAfter(a *api.Assign, w *api.Work) time.Duration {
-	if a.GetMayYield() && IsAutomatic(w) && len(w.GetInputs()) > 1 {
+func YieldAfter(assign *api.Assign, work *api.Work) time.Duration {
+	if assign.GetMayYield() && IsAutomatic(work) && len(work.GetInputs()) > 1 {
 		return YieldTime
 	}
 	return 0
@@ -55,27 +55,27 @@ func YieldAfter(a *api.Assign, w *api.Work) time.Duration {
 // InPart reports whether the input with this index in a batch lies in a range. A nil range stands
 // for the whole batch.
 func InPart(part *api.InputRange, index int) bool {
-	return part == nil || part.First <= uint64(index) && uint64(index) < part.First+part.Count
+	return part == nil || (part.First <= uint64(index) && uint64(index) < part.First+part.Count)
 }
 
 // GivenInputs returns the inputs of a batch as the user gave them.
-func GivenInputs(w *api.Work) [][]byte {
-	// The client has converted the inputs, and has kept the originals.
-	if len(w.GetOriginals()) == len(w.GetInputs()) {
-		return w.GetOriginals()
+func GivenInputs(work *api.Work) [][]byte {
+	// A client that converts the inputs also sends the originals.
+	if len(work.GetOriginals()) == len(work.GetInputs()) {
+		return work.GetOriginals()
 	}
-	return w.GetInputs()
+	return work.GetInputs()
 }
 
 // CutInputs removes the inputs from a batch, so that it can be divided. The returned function puts
 // a range of these inputs back, and adjusts the position of the first one.
-func CutInputs(w *api.Work) (keep func(from, to int)) {
-	first, inputs, originals := w.First, w.Inputs, w.Originals
-	w.Inputs, w.Originals = nil, nil
+func CutInputs(work *api.Work) (keep func(from, to int)) {
+	first, inputs, originals := work.First, work.Inputs, work.Originals
+	work.Inputs, work.Originals = nil, nil
 	return func(from, to int) {
-		w.First, w.Inputs = first+uint64(from), inputs[from:to]
+		work.First, work.Inputs = first+uint64(from), inputs[from:to]
 		if len(originals) == len(inputs) {
-			w.Originals = originals[from:to]
+			work.Originals = originals[from:to]
 		}
 	}
 }

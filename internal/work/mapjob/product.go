@@ -13,7 +13,7 @@ import (
 const (
 	Skipped  = "skipped"    // the earlier job has no result for the input
 	Unusable = "dependency" // the earlier job has had a result, but the stage cannot get it
-	TooLarge = "limit"
+	TooLarge = "limit"      // the products exceed one of the limits below
 )
 
 // Limits of the products that a function gets, in bytes. A command has none, because it reads them
@@ -26,8 +26,8 @@ const (
 	MaxBatchBytes = 16 << 20
 )
 
-// MaxPageRequests is the number of pages that a worker awaits at most. It bounds the replies in the
-// leader's memory.
+// MaxPageRequests is the greatest number of a worker's unanswered requests for pages of products.
+// It bounds the replies in the leader's memory.
 const MaxPageRequests = 8
 
 // InputError is the reason why an input fails without running. Another attempt would not help.
@@ -56,33 +56,33 @@ type Result struct {
 }
 
 // ResultAt returns the result of the input with an index in a task. That input must have succeeded.
-func ResultAt(o *api.Outcome, index int) Result {
-	r := Result{JSON: at(o.GetResults(), index), Exact: at(o.GetEncoded(), index)}
+func ResultAt(outcome *api.Outcome, index int) Result {
+	result := Result{JSON: elementAt(outcome.GetResults(), index), Exact: elementAt(outcome.GetEncoded(), index)}
 	// Both Encoded and Exact can have the result in farm's own encoding.
-	if len(r.Exact) == 0 {
-		r.Exact = at(o.GetExact(), index)
+	if len(result.Exact) == 0 {
+		result.Exact = elementAt(outcome.GetExact(), index)
 	}
-	if len(o.GetResults()) == 0 { // a command or a handler has one input
-		r.JSON, r.Missing = o.GetValue(), o.GetValueMissing()
+	if len(outcome.GetResults()) == 0 { // a command or a handler has one input
+		result.JSON, result.Missing = outcome.GetValue(), outcome.GetValueMissing()
 	}
-	for _, m := range o.GetMissing() {
+	for _, m := range outcome.GetMissing() {
 		if int(m.GetIndex()) == index {
-			r.Missing = m.GetError().GetMessage()
+			result.Missing = m.GetError().GetMessage()
 		}
 	}
 	switch {
-	case r.Missing != "":
-		return Result{Missing: r.Missing}
-	case len(r.JSON) > 0: // the usual case
-	case len(o.GetResults()) == 0 && index == 0: // a handler can return nothing
-		r.JSON = []byte("null")
-	default:
-		return Result{Missing: "its task has no result for it"}
+	case result.Missing != "":
+		return Result{Missing: result.Missing}
+	case len(result.JSON) > 0:
+		return result
+	case len(outcome.GetResults()) == 0 && index == 0: // a handler can return nothing
+		result.JSON = []byte("null")
+		return result
 	}
-	return r
+	return Result{Missing: "its task has no result for it"}
 }
 
-func at(list [][]byte, index int) []byte {
+func elementAt(list [][]byte, index int) []byte {
 	if index < len(list) {
 		return list[index]
 	}
@@ -90,14 +90,14 @@ func at(list [][]byte, index int) []byte {
 }
 
 // AddTo appends the result to those of an outcome, from which ResultAt returns it again.
-func (r Result) AddTo(o *api.Outcome) {
-	index := len(o.Results)
-	o.Results = append(o.Results, r.JSON)
+func (r Result) AddTo(outcome *api.Outcome) {
+	index := len(outcome.Results)
+	outcome.Results = append(outcome.Results, r.JSON)
 	if len(r.Exact) > 0 {
 		// Pad the list for earlier results without an exact form.
-		o.Exact = append(append(o.Exact, make([][]byte, index-len(o.Exact))...), r.Exact)
+		outcome.Exact = append(append(outcome.Exact, make([][]byte, index-len(outcome.Exact))...), r.Exact)
 	}
 	if r.Missing != "" {
-		o.Missing = append(o.Missing, &api.InputError{Index: uint32(index), Error: &api.TaskError{Message: r.Missing}})
+		outcome.Missing = append(outcome.Missing, &api.InputError{Index: uint32(index), Error: &api.TaskError{Message: r.Missing}})
 	}
 }

@@ -22,14 +22,14 @@ type Rule struct {
 
 var (
 	// Name is the rule for namespaces, queues, handlers, workers and nodes.
-	Name = Rule{".-", MaxBytes}
+	Name = Rule{marks: ".-", maxBytes: MaxBytes}
 	// ID is the rule for the IDs that users give to tasks and jobs. It lacks '/', which marks the
 	// IDs that farm derives.
-	ID = Rule{".-:@", MaxBytes}
+	ID = Rule{marks: ".-:@", maxBytes: MaxBytes}
 )
 
 // UpTo returns the rule with another greatest length.
-func (r Rule) UpTo(bytes int) Rule { return Rule{r.marks, bytes} }
+func (r Rule) UpTo(bytes int) Rule { return Rule{marks: r.marks, maxBytes: bytes} }
 
 // Valid reports whether s follows the rule.
 func (r Rule) Valid(s string) bool { return s != "" && len(s) <= r.maxBytes && r.firstInvalid(s) < 0 }
@@ -38,7 +38,8 @@ func (r Rule) Valid(s string) bool { return s != "" && len(s) <= r.maxBytes && r
 func (r Rule) firstInvalid(s string) int {
 	for i := range len(s) {
 		c := s[i]
-		if !(c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || c == '_' || i > 0 && strings.IndexByte(r.marks, c) >= 0) {
+		mayBegin := (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '_'
+		if !mayBegin && (i == 0 || strings.IndexByte(r.marks, c) < 0) {
 			return i
 		}
 	}
@@ -63,6 +64,7 @@ func (r Rule) Check(noun, s string) error {
 		noun, Quote(s), r.fault(s), r.maxBytes, marks)
 }
 
+// fault describes how an invalid name breaks the rule.
 func (r Rule) fault(s string) string {
 	i := r.firstInvalid(s)
 	c, _ := utf8.DecodeRuneInString(s[max(i, 0):])
@@ -91,7 +93,8 @@ func Quote(s string) string {
 // BeginSuffix is the end of each BeginID.
 const BeginSuffix = ".begin"
 
-// BeginID returns the ID of the task that gives the fold of a map its fresh variables.
+// BeginID returns the ID of the task that prepares the fold of a job, which merges its results: the
+// task gives the fold fresh variables.
 func BeginID(job string) string { return job + BeginSuffix }
 
 // JobUploader returns the name under which the farm counts the uploads for a job. The ID of a job

@@ -9,8 +9,8 @@ import (
 const tokenIDDigits = 8
 
 // CheckTokenFilter returns an error unless a filter is empty or the ID of a token. A token's mere
-// name would select nothing, as if the token had no tasks. The text of the error continues a
-// sentence that begins with the value.
+// name would select nothing, as if the token had no tasks. The caller puts the value before the
+// text of the error.
 func CheckTokenFilter(s string) error {
 	dot := strings.LastIndexByte(s, '.')
 	digits := s[dot+1:]

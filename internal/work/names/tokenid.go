@@ -10,4 +10,6 @@ const FirstToken = "admin"
 
 // TokenID returns the ID of the token with a name and the fingerprint of a key, such as
 // "alice.3f9a12c4".
-func TokenID(name string, key [32]byte) string { return fmt.Sprintf("%s.%x", name, key[:4]) }
+func TokenID(name string, key [32]byte) string {
+	return fmt.Sprintf("%s.%x", name, key[:tokenIDDigits/2])
+}

@@ -13,11 +13,14 @@ import (
 // have the same guard. The search gives up at any branch or assignment before the wait.
 
 // Condition describes what a task waits for, and how it has used channels. It has the fields of
-// api.Condition, which explains them.
+// api.Condition.
 type Condition struct {
-	Guard                       uint64
-	GuardIn                     string
-	Channel, Closes, Room, Sent bool
+	Guard   uint64 // equal for attempts that wait under the same circumstances; 0 if unknown
+	GuardIn string // the only namespace on which Guard depends; empty for all of the task
+	Channel bool   // the attempt has sent to a channel or closed one
+	Closes  bool   // it has closed a full channel
+	Room    bool   // it waits for room in a channel
+	Sent    bool   // it has sent a message before it waited
 }
 
 // Scope is a namespace as code in it sees it.
@@ -37,7 +40,7 @@ type Scope interface {
 type Guard struct {
 	Namespace string
 	Text      string // the call, and the functions that lead to it
-	Library   bool   // the call is a method of the library, and not farm.Wait
+	Library   bool   // the call is a method of package coord (the library), and not farm.Wait
 }
 
 // maxGuardDepth is the number of nested calls that FirstGuard follows.
@@ -45,50 +48,51 @@ const maxGuardDepth = 4
 
 // FirstGuard returns the first wait of a cell, or of the function that is called after it, if that
 // wait is a Guard. function can be empty.
-func FirstGuard(src, function string, s Scope) (Guard, bool) {
+func FirstGuard(src, function string, scope Scope) (Guard, bool) {
 	list := scan(src)
 	if function != "" {
 		list = append(list, scan(function+"()")...)
 	}
-	return search{Scope: s, private: map[string]bool{}}.first(list)
+	return guardSearch{Scope: scope, private: map[string]bool{}}.firstGuard(list)
 }
 
-// search looks for a guard in a cell or a function.
-type search struct {
+// guardSearch looks for a guard in a cell or a function.
+type guardSearch struct {
 	Scope
 	private  map[string]bool // names whose values can differ from task to task
 	depth    int             // number of calls that lead here
 	imported bool            // the task does not run in the scope
 }
 
-// first reads code without branches up to the first call that can wait, and returns its guard.
-func (s search) first(list []lexeme) (Guard, bool) {
-	var open []int // positions of open parentheses
-	statement := 0 // position of the current statement
+// firstGuard reads code without branches up to the first call that can wait, and returns its guard.
+func (s guardSearch) firstGuard(list []lexeme) (Guard, bool) {
+	var openParens []int // positions of open parentheses
+	statement := 0       // position of the current statement
 	for i := 0; i < len(list); i++ {
-		switch k := list[i].kind; {
-		case i == statement && (k == token.IMPORT || k == token.FUNC && kindAt(list, i+1) == token.IDENT):
+		switch kind := list[i].kind; {
+		case i == statement && (kind == token.IMPORT || (kind == token.FUNC && kindAt(list, i+1) == token.IDENT)):
 			// Skip an import or the declaration of a function.
 			i = statementEnd(list, i)
 			statement = i + 1
-		case k == token.SEMICOLON:
-			if !s.pass(list[statement:i]) {
+		case kind == token.SEMICOLON:
+			if !s.passStatement(list[statement:i]) {
 				return Guard{}, false
 			}
 			statement = i + 1
-		case k == token.LPAREN:
-			open = append(open, i)
-		case k == token.RPAREN && len(open) > 0:
-			at := open[len(open)-1]
-			open = open[:len(open)-1]
-			// A call that may wait.
-			if callee, plain := calleeBefore(list, at); !plain || len(callee) > 0 && !harmless(callee, s) {
-				return s.guardOf(callee, list[at+1:i])
+		case kind == token.LPAREN:
+			openParens = append(openParens, i)
+		case kind == token.RPAREN && len(openParens) > 0:
+			paren := openParens[len(openParens)-1]
+			openParens = openParens[:len(openParens)-1]
+			callee, plain := calleeBefore(list, paren)
+			mayWait := !plain || (len(callee) > 0 && !harmless(callee, s))
+			if mayWait {
+				return s.guardOf(callee, list[paren+1:i])
 			}
-		case k.IsKeyword() && k != token.VAR && k != token.RETURN, k == token.ARROW:
+		case kind.IsKeyword() && kind != token.VAR && kind != token.RETURN, kind == token.ARROW:
 			// A branch, a loop or the like.
 			return Guard{}, false
-		case (k == token.LAND || k == token.LOR) && !insideWait(list, open):
+		case (kind == token.LAND || kind == token.LOR) && !insideWait(list, openParens):
 			// && and || can skip a call.
 			return Guard{}, false
 		}
@@ -96,14 +100,14 @@ func (s search) first(list []lexeme) (Guard, bool) {
 	return Guard{}, false
 }
 
-// pass marks the names that a statement defines as private, and reports whether the search can
-// continue after the statement.
-func (s search) pass(statement []lexeme) bool {
-	defines := slices.IndexFunc(statement, func(l lexeme) bool { return l.kind == token.DEFINE })
+// passStatement marks the names that a statement defines as private, and reports whether the search
+// can continue after the statement.
+func (s guardSearch) passStatement(statement []lexeme) bool {
 	if kindAt(statement, 0) == token.VAR {
-		defines = len(statement)
+		maps.Copy(s.private, identifiers(statement))
+	} else if i := slices.IndexFunc(statement, func(l lexeme) bool { return l.kind == token.DEFINE }); i >= 0 {
+		maps.Copy(s.private, identifiers(statement[:i]))
 	}
-	maps.Copy(s.private, identifiers(statement[:max(defines, 0)]))
 	return !slices.ContainsFunc(statement, func(l lexeme) bool { return assigns(l.kind) || l.kind == token.RETURN })
 }
 
@@ -138,13 +142,13 @@ const maxSelectors = 8
 
 // calleeBefore returns the names in "a.b.c(" for the parenthesis at a position, and none if it only
 // groups. plain is false if the callee is not such a list of names, as in "f()(" or "a[i](".
-func calleeBefore(list []lexeme, at int) (names []string, plain bool) {
-	if k := kindAt(list, at-1); k != token.IDENT {
+func calleeBefore(list []lexeme, paren int) (names []string, plain bool) {
+	if k := kindAt(list, paren-1); k != token.IDENT {
 		return nil, k != token.RPAREN && k != token.RBRACK && k != token.RBRACE
 	}
-	for ; kindAt(list, at-1) == token.IDENT && len(names) < maxSelectors; at -= 2 {
-		names = slices.Insert(names, 0, list[at-1].text)
-		if kindAt(list, at-2) != token.PERIOD {
+	for ; kindAt(list, paren-1) == token.IDENT && len(names) < maxSelectors; paren -= 2 {
+		names = slices.Insert(names, 0, list[paren-1].text)
+		if kindAt(list, paren-2) != token.PERIOD {
 			return names, true
 		}
 	}
@@ -159,24 +163,28 @@ var (
 
 // harmless reports whether a call neither waits nor changes a variable. A name that the namespace
 // declares or imports is never harmless.
-func harmless(callee []string, s Scope) bool {
-	if s.Import(callee[0]) != nil || s.Source(callee[0]) != "" {
+func harmless(callee []string, scope Scope) bool {
+	if scope.Import(callee[0]) != nil || scope.Source(callee[0]) != "" {
 		return false
 	}
-	return slices.Contains(harmlessCalls, strings.Join(callee, ".")) || len(callee) == 2 && slices.Contains(harmlessPackages, callee[0])
+	inHarmlessPackage := len(callee) == 2 && slices.Contains(harmlessPackages, callee[0])
+	return inHarmlessPackage || slices.Contains(harmlessCalls, strings.Join(callee, "."))
 }
 
 // guardOf returns the guard for the first call that can wait.
-func (s search) guardOf(callee []string, arguments []lexeme) (Guard, bool) {
+func (s guardSearch) guardOf(callee []string, arguments []lexeme) (Guard, bool) {
 	if len(callee) == 0 || s.private[callee[0]] {
 		return Guard{}, false
 	}
 	text, shared := s.sharedText(arguments)
 	if slices.Equal(callee, waitCall) {
-		return Guard{Namespace: s.Name(), Text: text}, shared && !s.imported && s.Name() != "" // the task may only read an import
+		// A private namespace shares nothing, and the task may only read an imported one.
+		inSharedNamespace := s.Name() != "" && !s.imported
+		return Guard{Namespace: s.Name(), Text: text}, shared && inSharedNamespace
 	}
 	if imported := s.Import(callee[0]); imported != nil && len(callee) > 1 {
-		s.Scope, s.imported, callee = imported, true, callee[1:]
+		s.Scope, s.imported = imported, true
+		callee = callee[1:]
 		// Variables in the arguments belong to the caller's namespace, not to the imported one.
 		shared = shared && len(identifiers(arguments)) == 0
 	}
@@ -186,36 +194,38 @@ func (s search) guardOf(callee []string, arguments []lexeme) (Guard, bool) {
 	switch method := callee[len(callee)-1]; {
 	case s.Name() == "" || s.HasMethod(method):
 		// A private namespace shares nothing, and the user's own method is not the library's.
+		return Guard{}, false
 	case method == "Take", method == "Receive", method == "Send":
 		// Whether these wait does not depend on their arguments.
-		return Guard{s.Name(), strings.Join(callee, "."), true}, true
+		return Guard{Namespace: s.Name(), Text: strings.Join(callee, "."), Library: true}, true
 	case method == "Acquire":
-		return Guard{s.Name(), strings.Join(callee, ".") + text, true}, shared
+		return Guard{Namespace: s.Name(), Text: strings.Join(callee, ".") + text, Library: true}, shared
 	}
 	return Guard{}, false
 }
 
 // inFunction continues the search in the source of a called function, whose parameters are private.
-func (s search) inFunction(src string) (Guard, bool) {
+func (s guardSearch) inFunction(src string) (Guard, bool) {
 	list := scan(src)
 	body := slices.IndexFunc(list, func(l lexeme) bool { return l.kind == token.LBRACE })
 	if body < 0 || s.depth == maxGuardDepth {
 		return Guard{}, false
 	}
-	s.private, s.depth = identifiers(list[:body]), s.depth+1
-	g, ok := s.first(list[body+1:])
+	s.private = identifiers(list[:body])
+	s.depth++
+	g, ok := s.firstGuard(list[body+1:])
 	g.Text = src + g.Text
 	return g, ok
 }
 
 // sharedText returns the text of an expression, and whether its value depends only on the
 // namespace.
-func (s search) sharedText(list []lexeme) (string, bool) {
+func (s guardSearch) sharedText(list []lexeme) (string, bool) {
 	var text strings.Builder
 	for i, l := range list {
 		text.WriteString(" " + l.kind.String() + l.text)
-		call := kindAt(list, i+1) == token.LPAREN && l.text != "len" && l.text != "cap"
-		if l.kind == token.IDENT && (call || s.private[l.text] || s.Import(l.text) != nil) {
+		isCall := kindAt(list, i+1) == token.LPAREN && l.text != "len" && l.text != "cap"
+		if l.kind == token.IDENT && (isCall || s.private[l.text] || s.Import(l.text) != nil) {
 			return "", false
 		}
 	}

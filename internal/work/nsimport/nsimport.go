@@ -32,10 +32,11 @@ type Spec struct {
 
 // tokens is a scanner that also knows the two tokens before the current one.
 type tokens struct {
-	scanner          scanner.Scanner
-	now, last, older lexeme
+	scanner                           scanner.Scanner
+	current, previous, beforePrevious lexeme
 }
 
+// lexeme is one token of a source, with its offset in bytes.
 type lexeme struct {
 	kind   token.Token
 	text   string
@@ -48,31 +49,33 @@ func newTokens(src string) *tokens {
 	return t
 }
 
+// next moves to the next token, and reports false at the end of the source.
 func (t *tokens) next() bool {
 	pos, kind, text := t.scanner.Scan()
-	// Positions begin at 1, the base of the file.
-	t.older, t.last, t.now = t.last, t.now, lexeme{kind, text, int(pos) - 1}
+	t.beforePrevious, t.previous = t.previous, t.current
+	t.current = lexeme{kind: kind, text: text, offset: int(pos) - 1} // positions begin at 1, the base of the file
 	return kind != token.EOF
 }
 
 // eachImport calls fn for each import. alias is empty if the import has no name.
 func eachImport(src string, fn func(alias, path string, offset int)) {
-	inside, group := false, false
+	inImport, inGroup := false, false
 	for t := newTokens(src); t.next(); {
-		switch k := t.now.kind; {
+		switch k := t.current.kind; {
 		case k == token.IMPORT:
-			inside, group = true, false
-		case !inside: // outside an import declaration
+			inImport, inGroup = true, false
+		case !inImport:
+			continue
 		case k == token.LPAREN:
-			group = true
-		case k == token.RPAREN, k == token.SEMICOLON && !group:
-			inside = false
-		case k == token.STRING && len(t.now.text) >= 2:
+			inGroup = true
+		case k == token.RPAREN, k == token.SEMICOLON && !inGroup:
+			inImport = false
+		case k == token.STRING && len(t.current.text) >= 2:
 			alias := ""
-			if t.last.kind == token.IDENT {
-				alias = t.last.text
+			if t.previous.kind == token.IDENT {
+				alias = t.previous.text
 			}
-			fn(alias, t.now.text[1:len(t.now.text)-1], t.now.offset+1) // without the quotes
+			fn(alias, t.current.text[1:len(t.current.text)-1], t.current.offset+1) // without the quotes
 		}
 	}
 }
@@ -96,7 +99,7 @@ func List(src string) (list []Spec) {
 // scan returns all tokens of a source.
 func scan(src string) (list []lexeme) {
 	for t := newTokens(src); t.next(); {
-		list = append(list, t.now)
+		list = append(list, t.current)
 	}
 	return list
 }
@@ -124,10 +127,12 @@ func closingBrackets(list []lexeme) map[int]int {
 	closing := map[int]int{}
 	var open []int
 	for i, l := range list {
-		if l.kind == token.LBRACK {
+		switch {
+		case l.kind == token.LBRACK:
 			open = append(open, i)
-		} else if last := len(open) - 1; l.kind == token.RBRACK && last >= 0 {
-			closing[open[last]], open = i, open[:last]
+		case l.kind == token.RBRACK && len(open) > 0:
+			closing[open[len(open)-1]] = i
+			open = open[:len(open)-1]
 		}
 	}
 	return closing

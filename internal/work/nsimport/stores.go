@@ -14,51 +14,52 @@ const checkpointCall = "SaveCheckpoint"
 
 // NeedsStores reports whether a loop with this cell must store its state after each round. That is
 // so if the cell, or a declaration of its namespace, names farm.Wait or another namespace, or can
-// use the library: a task with such code can end without a result, and then runs again. With
-// forCheckpoints, farm.SaveCheckpoint counts too. imports has the paths that the namespace has
-// imported, by their aliases.
+// use package coord (the library): a task with such code can end without a result, and then runs
+// again. With forCheckpoints, farm.SaveCheckpoint counts too. imports has the paths that the
+// namespace has imported, by their aliases.
 func NeedsStores(cell string, imports map[string]string, declarations iter.Seq[string], forCheckpoints bool) bool {
 	calls := []string{waitFunction}
 	if forCheckpoints {
 		calls = append(calls, checkpointCall)
 	}
-	all := map[string]string{}
-	maps.Copy(all, imports)
+	allImports := map[string]string{}
+	maps.Copy(allImports, imports)
 	eachImport(cell, func(alias, imported string, _ int) {
 		if alias == "" {
 			alias = path.Base(imported)
 		}
-		all[alias] = imported
+		allImports[alias] = imported
 	})
 	hasNamespace := false
-	for _, imported := range all {
+	for _, imported := range allImports {
 		// The library's methods can wait, and a call of a method does not name its package.
 		if imported == Library {
 			return true
 		}
 		hasNamespace = hasNamespace || strings.HasPrefix(imported, Prefix)
 	}
-	needs := func(src string) bool {
+	needsStores := func(src string) bool {
+		// The search in the text saves the scan of most sources.
 		mayNeed := hasNamespace || slices.ContainsFunc(calls, func(call string) bool { return strings.Contains(src, call) })
-		return mayNeed && selects(src, all, calls)
+		return mayNeed && namesCallOrNamespace(src, allImports, calls)
 	}
 	for src := range declarations {
-		if needs(src) {
+		if needsStores(src) {
 			return true
 		}
 	}
-	return needs(cell)
+	return needsStores(cell)
 }
 
-// selects reports whether a source names one of the calls of package farm, or anything in an
-// imported namespace.
-func selects(src string, imports map[string]string, calls []string) bool {
+// namesCallOrNamespace reports whether a source names one of the calls of package farm, or anything
+// in an imported namespace.
+func namesCallOrNamespace(src string, imports map[string]string, calls []string) bool {
 	for t := newTokens(src); t.next(); {
-		if t.older.kind != token.IDENT || t.last.kind != token.PERIOD {
+		if t.beforePrevious.kind != token.IDENT || t.previous.kind != token.PERIOD {
 			continue
 		}
-		imported := imports[t.older.text]
-		isCall := imported == farmPackage && slices.Contains(calls, t.now.text)
+		imported := imports[t.beforePrevious.text]
+		isCall := imported == farmPackage && slices.Contains(calls, t.current.text)
 		if isCall || strings.HasPrefix(imported, Prefix) {
 			return true
 		}

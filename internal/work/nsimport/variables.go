@@ -6,10 +6,11 @@ import "go/token"
 // with :=.
 func Variables(src string) (names []string) {
 	list := scan(src)
-	depth, inGroup := 0, false // inGroup: within the parentheses of a var declaration
+	depth := 0       // of brackets of all kinds
+	inGroup := false // the outermost bracket is that of "var ("
 	for i, l := range list {
 		before := kindAt(list, i-1)
-		begins := i == 0 || before == token.SEMICOLON
+		beginsStatement := i == 0 || before == token.SEMICOLON
 		switch l.kind {
 		case token.LPAREN, token.LBRACE, token.LBRACK:
 			if depth == 0 {
@@ -20,9 +21,9 @@ func Variables(src string) (names []string) {
 			depth--
 		case token.IDENT:
 			afterVar := depth == 0 && before == token.VAR
-			beginsSpec := begins || before == token.LPAREN
+			beginsSpec := beginsStatement || before == token.LPAREN
 			ofGroup := depth == 1 && inGroup && beginsSpec
-			mayDefine := depth == 0 && begins
+			mayDefine := depth == 0 && beginsStatement // it declares variables if ":=" follows
 			if !afterVar && !ofGroup && !mayDefine {
 				continue
 			}

@@ -31,30 +31,28 @@ func ListWithWrites(src string) []Spec {
 type Members struct {
 	Variables   map[string]bool
 	Sources     map[string][]string // declarations by name; methods by "." and their name
-	UsesLibrary bool
+	UsesLibrary bool                // the namespace imports package coord
 }
 
 // WrittenByCalls returns the imports in which a cell calls code that seems to change them. The
 // callback describes a namespace, and is used once for each namespace in which the cell calls
 // anything.
 func WrittenByCalls(src string, members func(namespace string) *Members) (namespaces []string) {
-	names, checks := map[string]string{}, map[string]*callCheck{}
-	for _, im := range List(src) {
-		names[im.Alias] = im.Namespace
+	byAlias, checks := map[string]string{}, map[string]*callCheck{}
+	for _, spec := range List(src) {
+		byAlias[spec.Alias] = spec.Namespace
 	}
 	for _, c := range sideEffectsOf(scan(src)).calls {
-		name := names[c.root]
+		name := byAlias[c.root]
 		if name == "" || c.member == "" {
 			continue
 		}
 		if checks[name] == nil {
 			checks[name] = &callCheck{Members: members(name), seen: map[string]bool{}}
 		}
-		k := checks[name]
-		// A task that runs earlier may yet declare the member.
-		unknown := !k.Variables[c.member] && k.Sources[c.member] == nil
-		if !k.written && (unknown || c.method == "" && k.writes(c.member) || c.method != "" && k.writes("."+c.method)) {
-			k.written, namespaces = true, append(namespaces, name)
+		if check := checks[name]; !check.written && check.callWrites(c) {
+			check.written = true
+			namespaces = append(namespaces, name)
 		}
 	}
 	return namespaces
@@ -64,11 +62,22 @@ func WrittenByCalls(src string, members func(namespace string) *Members) (namesp
 type callCheck struct {
 	*Members
 	seen    map[string]bool
-	written bool
+	written bool // some call has been found to write
 }
 
-// Methods that change their receiver: those of the library, and beginnings of names in the standard
-// library.
+// callWrites reports whether a call through the namespace's alias seems to change the namespace.
+func (cc *callCheck) callWrites(c call) bool {
+	switch {
+	case !cc.Variables[c.member] && cc.Sources[c.member] == nil:
+		return true // a task that runs earlier may yet declare the member
+	case c.method == "":
+		return cc.writes(c.member)
+	}
+	return cc.writes("." + c.method)
+}
+
+// Methods that change their receiver: those of package coord, and the beginnings of names in the
+// standard library.
 var (
 	libraryWriters  = []string{"Put", "Take", "Send", "Receive", "Close", "Arrive", "Acquire", "Release", "Add", "Done"}
 	standardWriters = []string{"Write", "Set", "Reset", "Push", "Insert", "Remove", "Store"}
@@ -76,39 +85,40 @@ var (
 
 // writes reports whether a function or method, named as in Members.Sources, seems to change the
 // namespace.
-func (k *callCheck) writes(name string) bool {
-	if k.seen[name] {
+func (c *callCheck) writes(name string) bool {
+	if c.seen[name] {
 		return false
 	}
-	k.seen[name] = true
+	c.seen[name] = true
 	method, isMethod := strings.CutPrefix(name, ".")
 	switch {
-	case isMethod && k.UsesLibrary && slices.Contains(libraryWriters, method):
+	case isMethod && c.UsesLibrary && slices.Contains(libraryWriters, method):
 		return true
-	case isMethod && k.Sources[name] == nil:
+	case isMethod && c.Sources[name] == nil:
 		return slices.ContainsFunc(standardWriters, func(prefix string) bool { return strings.HasPrefix(method, prefix) })
 	}
-	return slices.ContainsFunc(k.Sources[name], k.bodyWrites)
+	return slices.ContainsFunc(c.Sources[name], c.bodyWrites)
 }
 
-func (k *callCheck) bodyWrites(src string) bool {
+// bodyWrites reports whether the function in src assigns to a variable of the namespace or into a
+// parameter, or calls a function or method that writes.
+func (cc *callCheck) bodyWrites(src string) bool {
 	list := scan(src)
 	body := slices.IndexFunc(list, func(l lexeme) bool { return l.kind == token.LBRACE })
 	if body < 0 || list[0].kind != token.FUNC {
 		return false
 	}
 	parameters := identifiers(list[:body])
-	e := sideEffectsOf(list[body:])
-	global := func(name string) bool { return k.Variables[name] && !e.locals[name] && !parameters[name] }
-	// The function writes if it assigns to a variable of the namespace or into a parameter, or if
-	// it calls a function or method that writes.
-	return slices.ContainsFunc(e.assigned, func(a assignment) bool { return global(a.root) || a.inside && parameters[a.root] }) ||
-		slices.ContainsFunc(e.calls, func(c call) bool {
-			if c.member == "" {
-				return k.writes(c.root)
-			}
-			return (global(c.root) || parameters[c.root]) && k.writes("."+c.last())
-		})
+	effects := sideEffectsOf(list[body:])
+	isGlobal := func(name string) bool { return cc.Variables[name] && !effects.locals[name] && !parameters[name] }
+	assignmentWrites := func(a assignment) bool { return isGlobal(a.root) || (a.inside && parameters[a.root]) }
+	callWrites := func(c call) bool {
+		if c.member == "" { // a function
+			return cc.writes(c.root)
+		}
+		return (isGlobal(c.root) || parameters[c.root]) && cc.writes("."+c.lastName())
+	}
+	return slices.ContainsFunc(effects.assigned, assignmentWrites) || slices.ContainsFunc(effects.calls, callWrites)
 }
 
 // sideEffects has the assignments and calls of some code. A local variable that refers to another
@@ -125,10 +135,11 @@ type assignment struct {
 	inside bool   // a field, an element or the target of a pointer changes
 }
 
-// call is "root()", "root.member()" or "root.member….method()".
+// call is "root()", "root.member()" or "root.member….method()". It also describes an operand with
+// these selectors that is not called.
 type call struct{ root, member, method string }
 
-func (c call) last() string {
+func (c call) lastName() string {
 	if c.method != "" {
 		return c.method
 	}
@@ -137,13 +148,14 @@ func (c call) last() string {
 
 var changingBuiltins = map[string]bool{"delete": true, "clear": true, "copy": true}
 
-// sideEffectsOf finds the assignments and calls in a list of tokens.
+// sideEffectsOf finds the assignments and calls in a list of tokens. It visits each operand, which
+// is a name with its selectors and indexes, and decides by the tokens around it.
 func sideEffectsOf(list []lexeme) sideEffects {
-	e := sideEffects{locals: map[string]bool{}}
+	effects := sideEffects{locals: map[string]bool{}}
 	closing := closingBrackets(list)
 	origins := map[string]call{} // after "x := a.b", the local x refers to a.b
 	var pending []assignment     // operands before a comma
-	next := -1                   // position of the operand that follows them, or -1
+	nextOperand := -1            // position of the operand that follows them, or -1
 	for i, l := range list {
 		before := kindAt(list, i-1)
 		if l.kind != token.IDENT || before == token.PERIOD {
@@ -152,30 +164,32 @@ func sideEffectsOf(list []lexeme) sideEffects {
 		path, end := operandAt(list, closing, i, call{root: l.text})
 		// The operand has a selector or an index, or follows a "*".
 		inside := end > i+1 || before == token.MUL
-		builtin := before == token.LPAREN && i >= 2 && changingBuiltins[list[i-2].text]
-		if origin, refers := origins[l.text]; refers && (inside || builtin) {
+		changedByBuiltin := before == token.LPAREN && i >= 2 && changingBuiltins[list[i-2].text]
+		if origin, refers := origins[l.text]; refers && (inside || changedByBuiltin) {
 			path, _ = operandAt(list, closing, i, origin)
 		}
 		// Unless this operand continues a list such as "a, *b", a new list begins.
-		if i != next && (before != token.MUL || i != next+1) {
+		continuesList := i == nextOperand || (before == token.MUL && i == nextOperand+1)
+		if !continuesList {
 			pending = pending[:0]
 		}
-		pending, next = append(pending, assignment{path.root, inside}), -1
+		pending = append(pending, assignment{root: path.root, inside: inside})
+		nextOperand = -1
 		switch after := kindAt(list, end); {
 		case after == token.LPAREN:
-			e.calls = append(e.calls, path)
-		case builtin:
-			e.assigned = append(e.assigned, assignment{path.root, true})
+			effects.calls = append(effects.calls, path)
+		case changedByBuiltin:
+			effects.assigned = append(effects.assigned, assignment{root: path.root, inside: true})
 		case before == token.VAR:
-			e.locals[l.text] = true
+			effects.locals[l.text] = true
 		case after == token.COMMA:
-			next = end + 1
+			nextOperand = end + 1
 		case assigns(after):
-			e.assigned = append(e.assigned, pending...)
+			effects.assigned = append(effects.assigned, pending...)
 		case after == token.DEFINE:
 			origin, refers := originAt(list, closing, end+1, origins)
 			for _, a := range pending {
-				e.locals[a.root] = true
+				effects.locals[a.root] = true
 				delete(origins, a.root)
 				if refers {
 					origins[a.root] = origin
@@ -183,7 +197,7 @@ func sideEffectsOf(list []lexeme) sideEffects {
 			}
 		}
 	}
-	return e
+	return effects
 }
 
 // operandAt follows the selectors and indexes after the identifier at position i. It returns path
@@ -196,9 +210,11 @@ func operandAt(list []lexeme, closing map[int]int, i int, path call) (_ call, en
 		case k != token.PERIOD || kindAt(list, end+1) != token.IDENT:
 			return path, end
 		case path.member == "":
-			path.member, end = list[end+1].text, end+2
+			path.member = list[end+1].text
+			end += 2
 		default:
-			path.method, end = list[end+1].text, end+2
+			path.method = list[end+1].text
+			end += 2
 		}
 	}
 }
@@ -221,5 +237,5 @@ func originAt(list []lexeme, closing map[int]int, i int, origins map[string]call
 
 // assigns reports whether a token is =, ++, -- or an operator such as +=.
 func assigns(k token.Token) bool {
-	return k == token.ASSIGN || k == token.INC || k == token.DEC || k >= token.ADD_ASSIGN && k <= token.AND_NOT_ASSIGN
+	return k == token.ASSIGN || k == token.INC || k == token.DEC || (k >= token.ADD_ASSIGN && k <= token.AND_NOT_ASSIGN)
 }

@@ -55,7 +55,7 @@ func (e *BugError) Remedy() string {
 	case e.Late:
 		return "This is a bug in farm, and only a corrected version can keep the changes of the last seconds. " +
 			"The earlier ones are safe. " + wayBack
-	case e.Entry == 0:
+	case e.Entry == 0: // no log entry is the cause
 		return "This is a bug in farm. Use another version of farm, or restore a backup with 'farm restore --paused'"
 	}
 	return "This is a bug in farm, and no data is lost. " + wayBack
@@ -80,8 +80,8 @@ func LastBugEntry(dir string) (last uint64, err error) {
 	files, err := os.ReadDir(dir)
 	for _, f := range files {
 		rest, isReport := strings.CutPrefix(f.Name(), reportPrefix)
-		entry, notNumber := strconv.ParseUint(strings.TrimSuffix(rest, reportSuffix), 10, 64)
-		if isReport && notNumber == nil {
+		entry, parseErr := strconv.ParseUint(strings.TrimSuffix(rest, reportSuffix), 10, 64)
+		if isReport && parseErr == nil {
 			last = max(last, entry)
 		}
 	}

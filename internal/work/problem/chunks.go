@@ -31,7 +31,7 @@ func (f *finder) chunks() {
 		return
 	}
 	for _, n := range f.Status.GetNodes() {
-		if overdue(n) {
+		if lacksChunksTooLong(n) {
 			r := remedy{"Check its disk unless the number falls", "farm status"}
 			f.add(Node, "chunks of "+n.Id, r, "chunks of files or large values have too few copies: node %s lacks %d of them", n.Id, n.Copies.Lacking)
 		}
@@ -40,13 +40,14 @@ func (f *finder) chunks() {
 
 // LostChunks returns the number of lacking chunks if all nodes that answer lack the same ones, and
 // otherwise 0. If all nodes answer, no copy can be on its way, so the chunks count at once.
-func LostChunks(s *api.Status) uint64 {
-	i := slices.IndexFunc(s.GetNodes(), func(n *api.NodeInfo) bool { return overdue(n) || allAnswer(s) })
+func LostChunks(status *api.Status) uint64 {
+	// Take the report of any node whose lack counts, and compare it with those of the others.
+	i := slices.IndexFunc(status.GetNodes(), func(n *api.NodeInfo) bool { return lacksChunksTooLong(n) || allAnswer(status) })
 	if i < 0 {
 		return 0
 	}
-	report := s.Nodes[i].Copies
-	for _, n := range s.Nodes {
+	report := status.Nodes[i].Copies
+	for _, n := range status.Nodes {
 		if n.Reachable && !bytes.Equal(n.Copies.GetDigest(), report.GetDigest()) {
 			return 0
 		}
@@ -56,15 +57,17 @@ func LostChunks(s *api.Status) uint64 {
 
 // SurelyLostChunks is LostChunks, but returns 0 while a node that does not answer may have the
 // chunks.
-func SurelyLostChunks(s *api.Status) uint64 {
-	if !allAnswer(s) {
+func SurelyLostChunks(status *api.Status) uint64 {
+	if !allAnswer(status) {
 		return 0
 	}
-	return LostChunks(s)
+	return LostChunks(status)
 }
 
-func overdue(n *api.NodeInfo) bool { return time.Duration(n.Copies.GetLackingFor()) > maxLackTime }
+func lacksChunksTooLong(n *api.NodeInfo) bool {
+	return time.Duration(n.Copies.GetLackingFor()) > maxLackTime
+}
 
-func allAnswer(s *api.Status) bool {
-	return !slices.ContainsFunc(s.GetNodes(), func(n *api.NodeInfo) bool { return !n.Reachable })
+func allAnswer(status *api.Status) bool {
+	return !slices.ContainsFunc(status.GetNodes(), func(n *api.NodeInfo) bool { return !n.Reachable })
 }

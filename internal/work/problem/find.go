@@ -51,7 +51,7 @@ const (
 
 // Facts describe a farm as one token sees it. All except Status can be missing.
 type Facts struct {
-	Now       int64 // calendar time, like all other times here
+	Now       int64 // calendar time in nanoseconds, like all other times here
 	Status    *api.Status
 	Paused    bool // the farm was restored with a pause, which has not ended
 	Overview  *api.Overview
@@ -100,15 +100,15 @@ func Find(facts Facts) []*api.Problem {
 	f.filesOfLoops()
 	if f.Paused {
 		f.pause()
-		return f.found
+		return f.problems
 	}
 	f.waitingTasks()
 	f.schedules()
-	f.workers()
-	f.callers()
+	f.workerTokens()
+	f.callerTokens()
 	f.silentWorkers()
 	f.quarantinedWorkers()
-	f.jobs()
+	f.idleJobs()
 	f.stalledJobs()
 	f.loops()
 	f.heldSlots()
@@ -116,20 +116,21 @@ func Find(facts Facts) []*api.Problem {
 	f.failures()
 	f.lostFailures()
 	f.expiredFailures()
-	return f.found
+	return f.problems
 }
 
 // pause takes the place of all problems of work, whose remedies need a farm that runs.
 func (f *finder) pause() {
 	unpause := remedy{"To end the pause", "farm restore --unpause"}
 	f.add(Stuck, "farm", unpause, "the farm is paused after a restore: it starts no tasks, and takes no new work")
-	f.workers()
-	f.callers()
+	f.workerTokens()
+	f.callerTokens()
 }
 
+// finder collects problems. Each of its checks adds those of one subject.
 type finder struct {
 	Facts
-	found []*api.Problem
+	problems []*api.Problem
 }
 
 // Near reports whether the usage of a limit is a problem.
@@ -145,79 +146,81 @@ func (f *finder) nodes() {
 	if full := f.Status.GetFull(); full != "" {
 		f.add(Disk, "farm", freeDiskSpace, "no new work until there is room on the disks: %s", full)
 	}
-	var newest uint64
-	majority := 0 // voters that answer, less those that do not
-	for _, n := range f.Status.GetNodes() {
-		newest = max(newest, n.Applied)
-		if n.Voter && n.Reachable {
-			majority++
-		} else if n.Voter {
-			majority--
+	var newest uint64         // the last log entry that any node has applied
+	answering, silent := 0, 0 // voters
+	for _, node := range f.Status.GetNodes() {
+		newest = max(newest, node.Applied)
+		if node.Voter && node.Reachable {
+			answering++
+		} else if node.Voter {
+			silent++
 		}
 	}
-	for _, n := range f.Status.GetNodes() {
-		if !n.Reachable {
-			r := remedy{"Start it, or if it is lost for good", "farm node remove " + n.Id}
-			if majority <= 0 { // a removal needs a leader
+	for _, node := range f.Status.GetNodes() {
+		if !node.Reachable {
+			r := remedy{"Start it, or if it is lost for good", "farm node remove " + node.Id}
+			if answering <= silent { // a removal needs a leader, and so a majority
 				r = remedy{"Start it, or if most nodes are lost for good, see", "farm node recover --help"}
 			}
-			f.add(Node, n.Id, r, "node %s does not answer", n.Id)
+			f.add(Node, node.Id, r, "node %s does not answer", node.Id)
 			continue
 		}
-		if leader := f.Status.GetLeader(); n.CutOff && leader != "" && leader != n.Id {
+		if leader := f.Status.GetLeader(); node.CutOff && leader != "" && leader != node.Id {
 			r := remedy{"Check the network between their addresses", "farm node list"}
-			f.add(Node, "leader of "+n.Id, r, "node %s cannot reach its leader %s", n.Id, leader)
+			f.add(Node, "leader of "+node.Id, r, "node %s cannot reach its leader %s", node.Id, leader)
 		}
-		if lag := newest - n.Applied; lag > MaxLag {
+		if lag := newest - node.Applied; lag > MaxLag {
 			r := remedy{"Check its disk and network, and watch it catch up", "farm node list"}
-			f.add(Node, "log of "+n.Id, r, "node %s is %d log entries behind", n.Id, lag)
+			f.add(Node, "log of "+node.Id, r, "node %s is %d log entries behind", node.Id, lag)
 		}
-		if ahead := time.Duration(n.ClockAhead); ahead != 0 {
+		if ahead := time.Duration(node.ClockAhead); ahead != 0 {
 			direction := "ahead of"
 			if ahead < 0 {
 				direction = "behind"
 			}
 			r := remedy{"Synchronise that clock, and check again", "farm status"}
-			f.add(Node, "clock of "+n.Id, r, "the clock of %s is wrong: it is %v %s the farm's calendar",
-				n.Id, ahead.Abs().Round(time.Second), direction)
+			f.add(Node, "clock of "+node.Id, r, "the clock of %s is wrong: it is %v %s the farm's calendar",
+				node.Id, ahead.Abs().Round(time.Second), direction)
 		}
-		if hasLowDisk(n) {
-			f.add(Disk, n.Id, freeDiskSpace, "node %s has %d MiB of free disk space, and needs %d MiB to take new work", n.Id, n.Room>>20, n.LeastRoom>>20)
+		if hasLowDisk(node) {
+			f.add(Disk, node.Id, freeDiskSpace, "node %s has %d MiB of free disk space, and needs %d MiB to take new work", node.Id, node.Room>>20, node.LeastRoom>>20)
 		}
-		f.limits(" of node "+n.Id, n.NearLimits)
+		f.limits(" of node "+node.Id, node.NearLimits)
 	}
 }
 
 // limits adds the limits of a list that are near. owner follows the name of a limit, as in " of
 // node n1", and can be empty.
 func (f *finder) limits(owner string, list []*api.LimitUsage) {
-	for _, l := range list {
-		if l.Name == memoryLimit {
-			f.memory(l)
-		} else if unit, isKept := keptFailureUnits[l.Name]; isKept {
-			f.keptFailures(l, unit)
-		} else if name := l.Name + owner; Near(l.Used, l.Max) {
-			if l.Object != "" {
-				name += " of " + l.Object
+	for _, limit := range list {
+		switch unit, isKeptFailures := keptFailureUnits[limit.Name]; {
+		case limit.Name == memoryLimit:
+			f.memory(limit)
+		case isKeptFailures:
+			f.keptFailures(limit, unit)
+		case Near(limit.Used, limit.Max):
+			name := limit.Name + owner
+			if limit.Object != "" {
+				name += " of " + limit.Object
 			}
-			f.add(Limit, name, see(listOfLimit(l)), "the limit %s is near: %d of %d", name, l.Used, l.Max)
+			f.add(Limit, name, see(listCommandOf(limit)), "the limit %s is near: %d of %d", name, limit.Used, limit.Max)
 		}
 	}
 }
 
-// listOfLimit returns the command that lists the users of a limit.
-func listOfLimit(l *api.LimitUsage) string {
-	if list, ok := listsOfLimits[l.Name]; ok {
+// listCommandOf returns the command that lists what counts towards a limit.
+func listCommandOf(limit *api.LimitUsage) string {
+	if list, ok := listCommands[limit.Name]; ok {
 		return list
 	}
-	if strings.HasPrefix(l.Name, "namespace_") && l.Object != "" {
-		return "farm ns show " + l.Object
+	if strings.HasPrefix(limit.Name, "namespace_") && limit.Object != "" {
+		return "farm ns show " + limit.Object
 	}
 	return "farm status"
 }
 
-// listsOfLimits has the limits whose users a command lists.
-var listsOfLimits = map[string]string{
+// listCommands has, by the name of a limit, the command that lists what counts towards it.
+var listCommands = map[string]string{
 	"tasks": "farm queue list", "queues": "farm queue list", "queue_tasks": "farm queue list",
 	"keys": "farm queue list", "queue_keys": "farm queue list", "namespaces": "farm ns list",
 	"jobs": "farm job list", "file_bytes": "farm job list", "schedules": "farm cron list",
@@ -228,15 +231,15 @@ var listsOfLimits = map[string]string{
 // memoryLimit is the name of the scheduler's memory budget among the limits.
 const memoryLimit = "memory"
 
-func (f *finder) memory(l *api.LimitUsage) {
+func (f *finder) memory(limit *api.LimitUsage) {
 	r := see("farm queue list")
 	const refused = "no new work for backlogs"
-	memory := fmt.Sprintf("node %s's %d MiB of memory, and the largest backlog has %s", l.Object, l.Max>>20, f.Backlog)
+	memory := fmt.Sprintf("node %s's %d MiB of memory, and the largest backlog has %s", limit.Object, limit.Max>>20, f.Backlog)
 	switch {
-	case l.Used >= l.Max:
+	case limit.Used >= limit.Max:
 		f.add(Limit, memoryLimit, r, "%s: tasks and namespaces fill %s", refused, memory)
-	case Near(l.Used, l.Max):
-		f.add(Limit, memoryLimit, r, "tasks and namespaces use %d MiB of %s", l.Used>>20, memory)
+	case Near(limit.Used, limit.Max):
+		f.add(Limit, memoryLimit, r, "tasks and namespaces use %d MiB of %s", limit.Used>>20, memory)
 	}
 }
 
@@ -263,30 +266,30 @@ func (f *finder) silentWorkers() {
 	f.add(Silent, "workers", r, "%s silent, and %s for %s", who, tasksThat(attempts, "waits", "wait"), whom)
 }
 
-// maxQuarantineProblems is the number of problems about workers that are quarantined, because a
-// whole rack can be broken.
+// maxQuarantineProblems limits the problems about quarantined workers, because a whole rack can be
+// broken.
 const maxQuarantineProblems = 10
 
 // quarantinedWorkers adds a problem for each worker that is quarantined. The last one stands for
 // all that exceed the limit.
 func (f *finder) quarantinedWorkers() {
-	var aside []*api.WorkerInfo
-	for _, w := range f.Status.GetWorkers() {
-		if len(w.SetAside) > 0 { // SetAside lists the work for which the worker is quarantined
-			aside = append(aside, w)
+	var quarantined []*api.WorkerInfo
+	for _, worker := range f.Status.GetWorkers() {
+		if len(worker.SetAside) > 0 { // SetAside lists the work for which the worker is quarantined
+			quarantined = append(quarantined, worker)
 		}
 	}
-	for i, w := range aside[:min(len(aside), maxQuarantineProblems)] {
-		who := "worker " + w.Id + " is"
-		if i == maxQuarantineProblems-1 && len(aside) > maxQuarantineProblems {
-			who = fmt.Sprintf("%d further workers, such as %s, are", len(aside)-i, w.Id)
+	for i, worker := range quarantined[:min(len(quarantined), maxQuarantineProblems)] {
+		who := "worker " + worker.Id + " is"
+		if i == maxQuarantineProblems-1 && len(quarantined) > maxQuarantineProblems {
+			who = fmt.Sprintf("%d further workers, such as %s, are", len(quarantined)-i, worker.Id)
 		}
-		r := remedy{"Repair the machine, or to end its worker", "farm worker stop " + w.Id}
-		if w.Node != "" {
-			r = remedy{"Repair the machine, or to spare it", "farm node drain " + w.Node}
+		r := remedy{"Repair the machine, or to end its worker", "farm worker stop " + worker.Id}
+		if worker.Node != "" {
+			r = remedy{"Repair the machine, or to spare it", "farm node drain " + worker.Node}
 		}
-		last := w.SetAside[len(w.SetAside)-1]
-		p := f.add(Aside, w.Id, r, "%s set aside for %s, because tasks that failed there have succeeded elsewhere", who, last.Work)
+		last := worker.SetAside[len(worker.SetAside)-1]
+		p := f.add(Aside, worker.Id, r, "%s set aside for %s, because tasks that failed there have succeeded elsewhere", who, last.Work)
 		p.Task, p.Error = last.Task, last.Reason
 	}
 }

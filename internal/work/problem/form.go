@@ -15,7 +15,7 @@ import (
 // farm knows the facts of a failure, but not whether its work is wanted. So a command changes at
 // most one thing that it names, and most commands only show the facts.
 
-// MaxWords is the greatest length of a problem without its command.
+// MaxWords is the greatest number of words in a problem, without its command.
 const MaxWords = 30
 
 // remedy is a command, with a few words about its purpose.
@@ -39,13 +39,13 @@ func SplitRemedy(remedy string) (lead, command string) {
 // add adds a problem. Its subject must stay the same while the problem lasts.
 func (f *finder) add(kind Kind, subject string, r remedy, format string, args ...any) *api.Problem {
 	words := strings.Fields(fmt.Sprintf(format, args...))
-	// The message quotes a long cause.
+	// Cut the message if it is too long, as when it quotes a long cause.
 	if room := MaxWords - len(strings.Fields(r.lead)); len(words) > room {
 		words = words[:room]
 		words[room-1] += "…"
 	}
 	p := &api.Problem{Kind: string(kind), Subject: subject, Message: strings.Join(words, " "), Remedy: r.String()}
-	f.found = append(f.found, p)
+	f.problems = append(f.problems, p)
 	return p
 }
 

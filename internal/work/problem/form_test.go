@@ -49,7 +49,7 @@ var furtherProblems = []func(*Facts){
 		f.Limits, f.Backlog = []*api.LimitUsage{{Name: memoryLimit, Object: "n1", Used: 1, Max: 1}}, "9 finished tasks that objects still want"
 	},
 	func(f *Facts) {
-		for name := range listsOfLimits {
+		for name := range listCommands {
 			f.Limits = append(f.Limits, &api.LimitUsage{Name: name, Used: 1, Max: 1})
 		}
 	},

@@ -8,26 +8,26 @@ import (
 	"farm/internal/api"
 )
 
-// A store interval is the rounds of a loop between two stores. If it is lost, those rounds run
-// again. problemLosses is the number of such losses in a row that are a problem.
+// problemLosses is the number of lost store intervals in a row from which a loop is a problem. The
+// rounds of a lost interval run again.
 const problemLosses = 3
 
-// loops finds the loops that do not continue by themselves, or only when a limit has passed, the
-// loops that keep repeating their rounds, and the loops that wait for other work.
+// loops adds a problem for each loop that is held up by an obstacle, keeps repeating its rounds, or
+// waits for other work.
 func (f *finder) loops() {
-	for _, l := range f.Loops {
-		show := see("farm task show " + l.Id)
+	for _, loop := range f.Loops {
+		show := see("farm task show " + loop.Id)
 		switch {
-		case l.Problem != "":
-			f.add(Loop, l.Id, show, "loop %s does not continue: %s", l.Id, withoutAdvice(l.Problem))
-		case keepsLosing(l):
+		case loop.Problem != "":
+			f.add(Loop, loop.Id, show, "loop %s does not continue: %s", loop.Id, withoutAdvice(loop.Problem))
+		case keepsLosing(loop):
 			const text = "loop %s has lost its unstored rounds %d times in a row: %s"
-			f.add(Loop, l.Id, show, text, l.Id, l.LossesInRow, withoutAdvice(l.LastLoss))
+			f.add(Loop, loop.Id, show, text, loop.Id, loop.LossesInRow, withoutAdvice(loop.LastLoss))
 		}
 		// This wait ends by itself and is common on a busy farm, so it has a kind for which no
 		// alert fires.
-		if wait := f.RoundWaits[l.Id]; wait != "" && l.Problem == "" {
-			f.add(Round, l.Id, show, "loop %s does not continue: %s", l.Id, withoutAdvice(wait))
+		if wait := f.RoundWaits[loop.Id]; wait != "" && loop.Problem == "" {
+			f.add(Round, loop.Id, show, "loop %s does not continue: %s", loop.Id, withoutAdvice(wait))
 		}
 	}
 }
@@ -35,7 +35,7 @@ func (f *finder) loops() {
 // keepsLosing reports whether the recent store intervals of a loop were all lost. The count falls
 // only when an interval is stored, so it means nothing for a loop that begins no further interval.
 func keepsLosing(l *api.Step) bool {
-	// StoresBecause: why recent rounds were each stored at once.
+	// StoresBecause is set if something forces the loop to store after each round.
 	beginsStoreIntervals := l.State == "running" && l.StoreEvery > 0 && l.StoresBecause == ""
 	return beginsStoreIntervals && l.LossesInRow >= problemLosses
 }
@@ -45,7 +45,7 @@ const NamedLoops = 3
 
 // LacksSpace reports whether a disk is low, or the limit of files is near.
 func LacksSpace(status *api.Status, limits []*api.LimitUsage) bool {
-	isNearForFiles := func(l *api.LimitUsage) bool { return l.Name == "file_bytes" && Near(l.Used, l.Max) }
+	isNearForFiles := func(limit *api.LimitUsage) bool { return limit.Name == "file_bytes" && Near(limit.Used, limit.Max) }
 	return status.GetFull() != "" || slices.ContainsFunc(status.GetNodes(), hasLowDisk) || slices.ContainsFunc(limits, isNearForFiles)
 }
 

@@ -10,17 +10,18 @@ type FailingReads struct {
 
 // reads adds one problem for each deployment whose reads get no answer. It names the first method.
 func (f *finder) reads() {
-	found := map[string]bool{}
-	for _, r := range f.Reads {
-		switch {
-		case found[r.Deployment]: // the deployment already has its problem
-		case r.NoWorker:
-			needs := remedy{"See its needs", showDeployment(r.Deployment)}
-			f.add(Reads, r.Deployment, needs, "no worker can run the reads of the deployment %s", r.Deployment)
-		default:
-			load := remedy{"See whether the workers are busy", "farm worker list"}
-			f.add(Reads, r.Deployment, load, "reads of %s keep timing out, %d of them recently, the last in %s", r.Method, r.Timeouts, r.Last)
+	reported := map[string]bool{}
+	for _, reads := range f.Reads {
+		if reported[reads.Deployment] {
+			continue
 		}
-		found[r.Deployment] = true
+		reported[reads.Deployment] = true
+		if reads.NoWorker {
+			needs := remedy{"See its needs", showDeployment(reads.Deployment)}
+			f.add(Reads, reads.Deployment, needs, "no worker can run the reads of the deployment %s", reads.Deployment)
+		} else {
+			load := remedy{"See whether the workers are busy", "farm worker list"}
+			f.add(Reads, reads.Deployment, load, "reads of %s keep timing out, %d of them recently, the last in %s", reads.Method, reads.Timeouts, reads.Last)
+		}
 	}
 }

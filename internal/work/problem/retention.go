@@ -25,35 +25,35 @@ const endKeptFailures = `Use these flags with "farm task retry" or "farm task re
 // keptFailures adds a problem if a destination of messages, timers or subtasks nears its limit of
 // failed ones. The object of that limit has the conditions that select them, as in
 // "method=Mail.Send ns=mail-*".
-func (f *finder) keptFailures(l *api.LimitUsage, unit string) {
+func (f *finder) keptFailures(limit *api.LimitUsage, unit string) {
 	list := listFailed
-	for condition := range strings.FieldsSeq(l.Object) {
+	for condition := range strings.FieldsSeq(limit.Object) {
 		flag, value, _ := strings.Cut(condition, "=")
 		// "*" stands for several destinations, and only --ns takes a pattern.
 		if value != "*" || flag == "ns" {
 			list += fmt.Sprintf(" --%s '%s'", flag, value)
 		}
 	}
-	subject := l.Name + " of " + l.Object
+	subject := limit.Name + " of " + limit.Object
 	switch {
-	case l.Used >= l.Max:
-		f.add(Limit, subject, remedy{endKeptFailures, list}, "%s has %d %s (limit %d), so work that sends more is held back", l.Object, l.Used, unit, l.Max)
-	case Near(l.Used, l.Max):
-		f.add(Limit, subject, see(list), "%s has %d %s, and at %d farm holds back the work that sends more", l.Object, l.Used, unit, l.Max)
+	case limit.Used >= limit.Max:
+		f.add(Limit, subject, remedy{endKeptFailures, list}, "%s has %d %s (limit %d), so work that sends more is held back", limit.Object, limit.Used, unit, limit.Max)
+	case Near(limit.Used, limit.Max):
+		f.add(Limit, subject, see(list), "%s has %d %s, and at %d farm holds back the work that sends more", limit.Object, limit.Used, unit, limit.Max)
 	}
 }
 
 // lostFailures adds a problem for each queue that has lost failed tasks which should still be
 // there.
 func (f *finder) lostFailures() {
-	r := f.Status.GetRetention()
-	for _, q := range r.GetQueues() {
+	retention := f.Status.GetRetention()
+	for _, q := range retention.GetQueues() {
 		whose, list := "queue "+q.Queue, listFailed+" --queue "+q.Queue
 		if q.Queue == "" {
 			whose, list = "several queues", listFailed
 		}
 		f.add(Lost, q.Queue, see(list), "farm has removed failed tasks of %s early, because there are too many: they stay for %s instead of %s",
-			whose, Stay(time.Duration(q.Failed)), Stay(time.Duration(r.Usual)))
+			whose, Stay(time.Duration(q.Failed)), Stay(time.Duration(retention.Usual)))
 	}
 }
 
@@ -66,10 +66,10 @@ type ExpiredFailures struct {
 // expiredFailures adds a problem for each queue that has ExpiredFailures.
 func (f *finder) expiredFailures() {
 	for _, queue := range slices.Sorted(maps.Keys(f.ExpiredFailures)) {
-		x := f.ExpiredFailures[queue]
+		expired := f.ExpiredFailures[queue]
 		f.add(Failed, "expired in "+queue, see("farm queue show "+queue),
 			"in queue %s, %s failed within the last 7 days and expired because of a short --keep, and the last one was %s",
-			queue, tasksThat(x.Count, "has", "have"), x.Last)
+			queue, tasksThat(expired.Count, "has", "have"), expired.Last)
 	}
 }
 

@@ -7,6 +7,9 @@ import (
 	"slices"
 )
 
+// This file finds the deployments whose calls wait for slots: either the calls in the slots hardly
+// use the processors, so that more slots would help, or a worker cannot fill the slots that it has.
+
 const (
 	// idlePercent is the use of its processors below which the tasks of a worker mostly wait.
 	idlePercent = 25
@@ -25,23 +28,24 @@ type SlotOccupant struct {
 func (f *finder) heldSlots() {
 	unfilled := f.unfilledSlots()
 	spare := map[SlotOccupant]int64{} // thousandths of a CPU below idlePercent, on all workers together
-	for _, w := range f.Status.GetWorkers() {
-		for _, h := range f.SlotOccupants[w.Id] {
+	for _, worker := range f.Status.GetWorkers() {
+		for _, occupant := range f.SlotOccupants[worker.Id] {
 			// Each slot counts as one CPU, up to the number of CPUs.
-			usable := min(w.Slots, cmp.Or(w.Offers.GetCpus(), w.Slots))
-			spare[h] += int64(usable)*1000*idlePercent/100 - int64(w.UsedMillicpus)
+			usable := min(worker.Slots, cmp.Or(worker.Offers.GetCpus(), worker.Slots))
+			idleMillicpus := int64(usable) * 1000 * idlePercent / 100
+			spare[occupant] += idleMillicpus - int64(worker.UsedMillicpus)
 		}
 	}
 	byName := func(a, b SlotOccupant) int { return cmp.Compare(a.Deployment, b.Deployment) }
-	for _, h := range slices.SortedFunc(maps.Keys(spare), byName) {
-		if spare[h] <= 0 || unfilled[h.Deployment] { // more slots would not help
+	for _, occupant := range slices.SortedFunc(maps.Keys(spare), byName) {
+		if spare[occupant] <= 0 || unfilled[occupant.Deployment] { // more slots would not help
 			continue
 		}
-		r := remedy{fmt.Sprintf("Deploy it with --slots %d, and see", advisedSlots), showDeployment(h.Deployment)}
-		if h.Slots > 0 {
-			r.lead = fmt.Sprintf("Deploy it with more than --slots %d, and see", h.Slots)
+		r := remedy{fmt.Sprintf("Deploy it with --slots %d, and see", advisedSlots), showDeployment(occupant.Deployment)}
+		if occupant.Slots > 0 {
+			r.lead = fmt.Sprintf("Deploy it with more than --slots %d, and see", occupant.Slots)
 		}
-		f.add(Slots, h.Deployment, r, "calls wait for slots in which the calls of the deployment %s hardly use the processors", h.Deployment)
+		f.add(Slots, occupant.Deployment, r, "calls wait for slots in which the calls of the deployment %s hardly use the processors", occupant.Deployment)
 	}
 }
 
@@ -51,21 +55,22 @@ func showDeployment(pattern string) string { return "farm deployment show '" + p
 // worker as the example. It returns the set of these deployments.
 func (f *finder) unfilledSlots() map[string]bool {
 	const lack = "calls of the deployment %s wait, because worker %s has too "
-	found := map[string]bool{}
-	for _, w := range f.Status.GetWorkers() {
-		for _, s := range f.Shortages[w.Id] {
-			switch {
-			case found[s.Deployment]:
-			case s.Method == "": // without a method, the shortage is one of open files
-				f.add(Slots, s.Deployment, see("farm worker list"),
-					lack+"few open files (ulimit -n) for its slots", s.Deployment, w.Id)
-			default:
-				f.add(Slots, s.Deployment, see("farm worker list"),
-					lack+"little --memory for its slots: a call of %.200q needs up to %d MiB",
-					s.Deployment, w.Id, s.Method, s.CallBytes>>20)
+	reported := map[string]bool{}
+	for _, worker := range f.Status.GetWorkers() {
+		for _, shortage := range f.Shortages[worker.Id] {
+			if reported[shortage.Deployment] {
+				continue
 			}
-			found[s.Deployment] = true
+			reported[shortage.Deployment] = true
+			if shortage.Method == "" { // without a method, the shortage is one of open files
+				f.add(Slots, shortage.Deployment, see("farm worker list"),
+					lack+"few open files (ulimit -n) for its slots", shortage.Deployment, worker.Id)
+			} else {
+				f.add(Slots, shortage.Deployment, see("farm worker list"),
+					lack+"little --memory for its slots: a call of %.200q needs up to %d MiB",
+					shortage.Deployment, worker.Id, shortage.Method, shortage.CallBytes>>20)
+			}
 		}
 	}
-	return found
+	return reported
 }

@@ -25,7 +25,7 @@ func tasksThat(n uint64, singular, plural string) string {
 	return fmt.Sprintf("%d tasks %s", n, plural)
 }
 
-func date(t int64) string { return time.Unix(0, t).UTC().Format(time.RFC3339) }
+func formatTime(t int64) string { return time.Unix(0, t).UTC().Format(time.RFC3339) }
 
 // waitingTasks adds a problem for each group of waiting tasks that is stuck, or has waited for a
 // condition for longer than MaxWait.
@@ -34,84 +34,91 @@ func (f *finder) waitingTasks() {
 	for _, q := range f.Overview.GetQueues() {
 		paused[q.Name] = q.Paused
 	}
-	for _, g := range f.Overview.GetWaiting() {
-		kind, r, since := Stuck, see("farm task show "+g.Task), ""
-		switch cause := waiting.Cause(g.Cause); {
-		case g.Blocked && g.Stuck:
-			// The tasks wait in farm.Wait, and do not continue until somebody acts.
-		case g.Blocked && f.Now-g.Oldest > int64(MaxWait):
-			kind, since = Waiting, " since "+date(g.Oldest)
-		case !g.Stuck, f.Status.GetFull() != "":
+	for _, group := range f.Overview.GetWaiting() {
+		kind, advice := Stuck, see("farm task show "+group.Task)
+		since := ""
+		switch cause := waiting.Cause(group.Cause); {
+		case group.Blocked && group.Stuck:
+			// The tasks wait in farm.Wait, and do not continue until somebody acts. The defaults
+			// apply.
+		case group.Blocked && f.Now-group.Oldest > int64(MaxWait):
+			kind, since = Waiting, " since "+formatTime(group.Oldest)
+		case !group.Stuck, f.Status.GetFull() != "":
 			// The wait is ordinary, or the full disks are a problem of their own.
 			continue
 		case cause == waiting.NodeMemory:
-			r = see("farm queue list")
+			advice = see("farm queue list")
 		case cause == waiting.Failures:
-			r = f.seeFailed(source.Unheard)
-		case g.Held: // the tasks belong to jobs that a local farm holds
-			r = see("farm job list")
-		case paused[g.Queue]:
-			kind, r = Paused, remedy{"To continue", "farm queue resume " + g.Queue}
+			advice = f.seeFailed(source.Unheard)
+		case group.Held: // the tasks belong to jobs that a local farm holds
+			advice = see("farm job list")
+		case paused[group.Queue]:
+			kind, advice = Paused, remedy{"To continue", "farm queue resume " + group.Queue}
 		case cause == waiting.Handler, cause == waiting.Label: // the other reasons name the missing worker themselves
-			r = remedy{"Start a worker that has it, and see", "farm worker list"}
+			advice = remedy{"Start a worker that has it, and see", "farm worker list"}
 		default:
-			r = see("farm worker list")
+			advice = see("farm worker list")
 		}
-		waits := tasksThat(g.Count, "waits", "wait")
-		f.add(kind, g.Queue+": "+g.Reason, r, "in queue %s, %s for %s%s", g.Queue, waits, withoutAdvice(g.Reason), since).Task = g.Task
+		waits := tasksThat(group.Count, "waits", "wait")
+		p := f.add(kind, group.Queue+": "+group.Reason, advice, "in queue %s, %s for %s%s", group.Queue, waits, withoutAdvice(group.Reason), since)
+		p.Task = group.Task
 	}
 }
 
+// schedules adds a problem for each schedule that cannot submit its task, or whose token expires
+// soon.
 func (f *finder) schedules() {
-	for _, s := range f.Schedules {
-		if s.Paused {
+	for _, schedule := range f.Schedules {
+		if schedule.Paused {
 			continue
 		}
-		handOver := remedy{"To give it another token", "farm cron hand-over --to TOKEN " + s.Name}
-		show := see("farm cron show " + s.Name)
-		expires, exists := f.Expiry[s.By]
-		wasRefused := s.Problem != "" && !warning.UniqueKeyHeld(s.Problem) // a unique key skips times on purpose
+		handOver := remedy{"To give it another token", "farm cron hand-over --to TOKEN " + schedule.Name}
+		show := see("farm cron show " + schedule.Name)
+		expires, tokenExists := f.Expiry[schedule.By]                                    // By is the ID of its token; 0 means never
+		wasRefused := schedule.Problem != "" && !warning.UniqueKeyHeld(schedule.Problem) // a unique key skips times on purpose
 		switch {
-		case s.By != "" && !exists:
-			f.add(Schedule, s.Name, handOver, "schedule %s submits nothing, because token %s was revoked", s.Name, s.By)
+		case schedule.By != "" && !tokenExists:
+			f.add(Schedule, schedule.Name, handOver, "schedule %s submits nothing, because token %s was revoked", schedule.Name, schedule.By)
 		case expires != 0 && expires <= f.Now:
-			f.add(Schedule, s.Name, handOver, "schedule %s submits nothing, because token %s has expired", s.Name, s.By)
-		case wasRefused && s.Next <= f.Now:
-			f.add(Schedule, s.Name, show, "schedule %s waits to submit %s", s.Name, withoutAdvice(s.Problem))
-		case f.Now-s.Next > int64(MaxOverdue):
-			f.add(Schedule, s.Name, show, "schedule %s was due at %s, and has not run", s.Name, date(s.Next))
+			f.add(Schedule, schedule.Name, handOver, "schedule %s submits nothing, because token %s has expired", schedule.Name, schedule.By)
+		case wasRefused && schedule.Next <= f.Now:
+			f.add(Schedule, schedule.Name, show, "schedule %s waits to submit %s", schedule.Name, withoutAdvice(schedule.Problem))
+		case f.Now-schedule.Next > int64(MaxOverdue):
+			f.add(Schedule, schedule.Name, show, "schedule %s was due at %s, and has not run", schedule.Name, formatTime(schedule.Next))
 		case wasRefused:
-			f.add(Schedule, s.Name, show, "schedule %s could not submit %s", s.Name, withoutAdvice(s.Problem))
-		case f.soon(expires):
-			f.add(Token, "schedule "+s.Name, handOver, "schedule %s stops at %s, when token %s expires", s.Name, date(expires), s.By)
+			f.add(Schedule, schedule.Name, show, "schedule %s could not submit %s", schedule.Name, withoutAdvice(schedule.Problem))
+		case f.expiresSoon(expires):
+			f.add(Token, "schedule "+schedule.Name, handOver, "schedule %s stops at %s, when token %s expires", schedule.Name, formatTime(expires), schedule.By)
 		}
 	}
 }
 
-func (f *finder) soon(expires int64) bool {
+func (f *finder) expiresSoon(expires int64) bool {
 	return expires != 0 && expires-f.Now < int64(ExpiryWarning)
 }
 
-func (f *finder) workers() {
+// workerTokens adds a problem for each token of workers that expires soon.
+func (f *finder) workerTokens() {
 	reported := map[string]bool{}
 	for _, w := range f.Status.GetWorkers() {
-		if expires := f.Expiry[w.By]; f.soon(expires) && !reported[w.By] {
+		if expires := f.Expiry[w.By]; f.expiresSoon(expires) && !reported[w.By] {
 			reported[w.By] = true
 			r := remedy{"Restart them with a new token, and see", "farm token list"}
-			f.add(Token, w.By, r, "the workers with token %s, such as %s, stop when it expires at %s", w.By, w.Id, date(expires))
+			f.add(Token, w.By, r, "the workers with token %s, such as %s, stop when it expires at %s", w.By, w.Id, formatTime(expires))
 		}
 	}
 }
 
-func (f *finder) jobs() {
-	for _, j := range f.IdleJobs {
-		switch {
-		case j.For < MaxJobIdle: // not idle for long enough
-		case j.Retrying:
-			f.add(Job, j.ID, remedy{"To complete it", "farm job retry " + j.ID}, "the retry of job %s was interrupted %v ago", j.ID, j.For.Round(time.Second))
-		default:
-			f.add(Job, j.ID, see("farm job show "+j.ID),
-				"job %s lacks the end of its input, and nothing has arrived after input %d for %v", j.ID, j.Inputs, j.For.Round(time.Second))
+func (f *finder) idleJobs() {
+	for _, job := range f.IdleJobs {
+		if job.For < MaxJobIdle {
+			continue
+		}
+		if job.Retrying {
+			f.add(Job, job.ID, remedy{"To complete it", "farm job retry " + job.ID}, "the retry of job %s was interrupted %v ago", job.ID, job.For.Round(time.Second))
+		} else {
+			f.add(Job, job.ID, see("farm job show "+job.ID),
+				"job %s lacks the end of its input, and nothing has arrived after input %d for %v", job.ID, job.Inputs, job.For.Round(time.Second))
 		}
 	}
 }
@@ -119,10 +126,11 @@ func (f *finder) jobs() {
 // stalledJobs adds a problem for each job that waits only for an old straggler. It leaves out the
 // values of inputs, because the node also logs these messages.
 func (f *finder) stalledJobs() {
-	for _, s := range f.Overview.GetStalling() {
-		if age := time.Duration(s.Age); age >= MaxStall {
-			what := warning.DescribeStraggler(s.First, s.Inputs, "", s.Worker, age, time.Duration(s.Typical))
-			f.add(Slow, s.Job, see("farm job show "+s.Job), "job %s waits for a straggler: %s", s.Job, what).Task = s.Task
+	for _, straggler := range f.Overview.GetStalling() {
+		if age := time.Duration(straggler.Age); age >= MaxStall {
+			what := warning.DescribeStraggler(straggler.First, straggler.Inputs, "", straggler.Worker, age, time.Duration(straggler.Typical))
+			p := f.add(Slow, straggler.Job, see("farm job show "+straggler.Job), "job %s waits for a straggler: %s", straggler.Job, what)
+			p.Task = straggler.Task
 		}
 	}
 }
@@ -130,59 +138,66 @@ func (f *finder) stalledJobs() {
 // failures adds the problems of tasks that workers keep returning, of retries, of failed tasks and
 // of cancelled replies.
 func (f *finder) failures() {
-	o := f.Overview
-	n, groups := o.GetRetryingTasks(), o.GetRetrying()
-	if i := slices.IndexFunc(groups, func(g *api.FailureGroup) bool { return warning.IsCircling(g.Cause) }); i >= 0 {
-		r := remedy{"Start a worker that lives longer, and see", "farm task show " + groups[i].Task}
-		f.add(Stuck, "returned tasks", r,
-			"%s again and again, because workers stop too early", tasksThat(groups[i].Count, "starts", "start")).Task = groups[i].Task
-		n, groups = n-groups[i].Count, slices.Concat(groups[:i], groups[i+1:])
+	overview := f.Overview
+	retrying, groups := overview.GetRetryingTasks(), overview.GetRetrying()
+	if i := slices.IndexFunc(groups, func(group *api.FailureGroup) bool { return warning.IsCircling(group.Cause) }); i >= 0 {
+		returned := groups[i] // these tasks get a problem of their own
+		r := remedy{"Start a worker that lives longer, and see", "farm task show " + returned.Task}
+		p := f.add(Stuck, "returned tasks", r,
+			"%s again and again, because workers stop too early", tasksThat(returned.Count, "starts", "start"))
+		p.Task = returned.Task
+		retrying -= returned.Count
+		groups = slices.Concat(groups[:i], groups[i+1:])
 	}
-	if n > 0 {
-		p := f.add(Retrying, "tasks", see("farm task list --state retrying"), "%s again after a failed attempt", tasksThat(n, "tries", "try"))
+	if retrying > 0 {
+		p := f.add(Retrying, "tasks", see("farm task list --state retrying"), "%s again after a failed attempt", tasksThat(retrying, "tries", "try"))
 		addExample(p, groups)
 	}
 	f.failedTasks()
-	if g := o.GetOwed(); g != nil { // cancelled replies for which objects still wait
+	if group := overview.GetOwed(); group != nil { // cancelled replies for which objects still wait
 		r := see("farm task list --state cancelled --source reply")
-		f.add(Failed, "cancelled replies", r, "objects still wait for replies that were cancelled (%d)", g.Count).Task = g.Task
+		p := f.add(Failed, "cancelled replies", r, "objects still wait for replies that were cancelled (%d)", group.Count)
+		p.Task = group.Task
 	}
 }
 
-// listFailed is the command that lists all failed tasks, with their cautions.
+// listFailed is the command that lists all failed tasks.
 const listFailed = "farm task list --state failed"
 
-// failedTasks adds one problem for the failed calls whose callers have not waited (Unconfirmed in
-// the overview). It adds another for the remaining failures that are no answers: those for which
-// nobody has waited (Unheard), and those for which a client has (Awaited).
+// failedTasks adds up to two problems. The overview has three groups of failures that are no
+// answers: Unconfirmed has the calls whose callers have not waited, Awaited the other tasks for
+// which a client has waited, and Unheard those for which nobody has. The calls get one problem, and
+// the other two groups share one.
 func (f *finder) failedTasks() {
-	o := f.Overview
-	unheard, groups, awaited := o.GetTasks()["failed"], o.GetFailures(), o.GetAwaited().GetCount()
-	if o.GetUnheard() != nil { // without that group, all failed tasks count as unheard
-		unheard = o.Unheard.Count
+	overview := f.Overview
+	unheard, awaited := overview.GetTasks()["failed"], overview.GetAwaited().GetCount()
+	if overview.GetUnheard() != nil { // without that group, all failed tasks count as unheard
+		unheard = overview.Unheard.Count
 	}
-	if o.GetUnconfirmed() != nil { // the largest group can consist of calls
-		groups = []*api.FailureGroup{cmp.Or(o.Awaited, o.Unheard)}
+	groups := overview.GetFailures()      // the largest one gives the example
+	if overview.GetUnconfirmed() != nil { // that group may consist of calls, so take another one
+		groups = []*api.FailureGroup{cmp.Or(overview.Awaited, overview.Unheard)}
 	}
-	if n := unheard + awaited; n > 0 {
-		part := source.Unheard
+	if failed := unheard + awaited; failed > 0 {
+		hearing := source.Unheard
 		if unheard == 0 {
-			part = source.Unconfirmed
+			hearing = source.Unconfirmed
 		}
-		addExample(f.add(Failed, "tasks", f.seeFailed(part), "%s failed%s", tasksThat(n, "has", "have"), f.inJob(n)), groups)
+		p := f.add(Failed, "tasks", f.seeFailed(hearing), "%s failed%s", tasksThat(failed, "has", "have"), f.jobClause(failed))
+		addExample(p, groups)
 	}
-	if calls := o.GetUnconfirmed(); calls != nil {
+	if calls := overview.GetUnconfirmed(); calls != nil {
 		p := f.add(Failed, "calls", f.seeFailed(source.Unconfirmed), "%s failed in a call that was detached or broke off", tasksThat(calls.Count, "has", "have"))
 		addExample(p, []*api.FailureGroup{calls})
 	}
 }
 
 // seeFailed returns the command that lists the failed tasks. A healthy service can decline
-// thousands of calls. If such answers would fill the first page, the command lists only the given
-// part.
-func (f *finder) seeFailed(part source.Hearing) remedy {
+// thousands of calls. If such answers would fill the first page, the command lists only the
+// failures with the given hearing.
+func (f *finder) seeFailed(hearing source.Hearing) remedy {
 	if f.Overview.GetAnswers() > maxListedAnswers {
-		return see("farm task list --state " + part.String())
+		return see("farm task list --state " + hearing.String())
 	}
 	return see(listFailed)
 }
@@ -190,8 +205,8 @@ func (f *finder) seeFailed(part source.Hearing) remedy {
 // maxListedAnswers is the number of answers among which a person still finds the other failures.
 const maxListedAnswers = 20
 
-// inJob returns the clause that names a job with some of the failed tasks, or "".
-func (f *finder) inJob(failed uint64) string {
+// jobClause returns the clause that names a job with some of the failed tasks, or "".
+func (f *finder) jobClause(failed uint64) string {
 	switch n := f.Overview.GetFailedInJob(); {
 	case n == 0:
 		return ""

@@ -24,11 +24,11 @@ func (c call) arg(i int) value {
 	return nil
 }
 
-// visit is a call of a body from one site, or the second round of a loop. The analysis counts
+// visit is a call of a body from one site, or the second iteration of a loop. The analysis counts
 // visits to limit its work.
 type visit struct {
-	site, body ast.Node
-	shared     bool // an argument refers to a package variable
+	site, body        ast.Node
+	hasSharedArgument bool // an argument refers to a package variable
 }
 
 // The number of paths through a program is exponential, so the analysis has limits.
@@ -42,10 +42,12 @@ const (
 	maxEmbedding = 4
 )
 
+// mayVisit counts a visit, and reports whether the limits allow it.
 func (a *analysis) mayVisit(v visit) bool {
 	limit := maxVisits
 	if a.steps > maxSteps {
-		v.site, limit = nil, 1
+		v.site = nil // all calls of a body count together
+		limit = 1
 	}
 	a.visits[v]++
 	return a.visits[v] <= limit
@@ -71,62 +73,65 @@ func (a *analysis) invoke(functions value, c call) (result value) {
 	if len(branches) == 0 {
 		return a.unknownResult(c)
 	}
-	a.oneOf(branches...)
+	a.runBranches(branches...)
 	return result
 }
 
 // unknownResult returns the result of a call whose code the analysis does not read.
 func (a *analysis) unknownResult(c call) value {
-	results, ok := c.result.(*types.Tuple)
+	results, ok := c.result.(*types.Tuple) // a nil tuple has no variables
 	if !ok && c.result != nil {
-		return a.unknown(c.result, nil).withType(c.result)
+		return a.unknownValue(c.result, nil).withType(c.result)
 	}
 	var values []value
 	for v := range results.Variables() {
-		values = append(values, a.unknown(v.Type(), nil).withType(v.Type()))
+		values = append(values, a.unknownValue(v.Type(), nil).withType(v.Type()))
 	}
 	return tuple(values)
 }
 
-// function returns a declared function as a value, or a method of type t with its receiver.
-func (a *analysis) function(fn *types.Func, t types.Type, receiver value) value {
+// functionValue returns a declared function as a value, or a method that is bound to its receiver.
+// For a function, receiverType and receiver are nil.
+func (a *analysis) functionValue(fn *types.Func, receiverType types.Type, receiver value) value {
 	fn = fn.Origin()
 	return a.newFunction(receiver, func(c call) value {
-		d := a.bodies[fn]
-		if d == nil {
-			return a.callLibrary(fn, t, receiver, c)
+		decl := a.bodies[fn]
+		if decl == nil {
+			return a.callLibrary(fn, receiverType, receiver, c)
 		}
-		defer func(caller string) { a.current = caller }(a.current)
-		a.current = fn.Name()
-		return a.newFrame(nil).enter(d.Body, fn.Signature(), receiver, c)
+		defer func(caller string) { a.currentFunction = caller }(a.currentFunction)
+		a.currentFunction = fn.Name()
+		return a.newFrame(nil).runBody(decl.Body, fn.Signature(), receiver, c)
 	})
 }
 
-func (f *frame) closure(x *ast.FuncLit) value {
-	sig, ok := f.typeOf(x).(*types.Signature)
+// closure returns a function literal as a value, which holds the local variables that it uses.
+func (f *frame) closure(literal *ast.FuncLit) value {
+	sig, ok := f.typeOf(literal).(*types.Signature)
 	if !ok {
 		return nil
 	}
 	captured := map[*types.Var][]place{}
 	var kept value
-	for n := range ast.Preorder(x.Body) {
+	for n := range ast.Preorder(literal.Body) {
 		name, _ := n.(*ast.Ident)
 		if v, ok := f.Info.Uses[name].(*types.Var); ok && f.locals[v] != nil {
 			captured[v] = f.locals[v]
 			kept = kept.withUpTo(pointerTo(f.locals[v]), maxListed)
 		}
 	}
-	return f.newFunction(kept, func(c call) value { return f.newFrame(captured).enter(x.Body, sig, nil, c) })
+	return f.newFunction(kept, func(c call) value { return f.newFrame(captured).runBody(literal.Body, sig, nil, c) })
 }
 
-// enter runs the body of a function in a new frame.
-func (f *frame) enter(body *ast.BlockStmt, sig *types.Signature, receiver value, c call) value {
-	v := visit{site: c.site, body: body, shared: slices.ContainsFunc(slices.Concat(receiver, tuple(c.args)), reference.isShared)}
-	if f.active[v] || !f.mayVisit(v) { // a recursive call, or too many visits
+// runBody runs the body of a function in a new frame.
+func (f *frame) runBody(body *ast.BlockStmt, sig *types.Signature, receiver value, c call) value {
+	passed := slices.Concat(receiver, tuple(c.args))
+	thisVisit := visit{site: c.site, body: body, hasSharedArgument: slices.ContainsFunc(passed, reference.isShared)}
+	if f.active[thisVisit] || !f.mayVisit(thisVisit) { // a recursive call, or too many visits
 		return f.unknownResult(c)
 	}
-	f.active[v] = true
-	defer delete(f.active, v)
+	f.active[thisVisit] = true
+	defer delete(f.active, thisVisit)
 	if sig.Recv() != nil {
 		f.locals[sig.Recv()] = f.allocate(receiver)
 	}
@@ -144,33 +149,34 @@ func (f *frame) enter(body *ast.BlockStmt, sig *types.Signature, receiver value,
 // selectMethod returns the method value or method expression x.m.
 func (f *frame) selectMethod(x ast.Expr, kind types.SelectionKind, m *types.Func) value {
 	if kind == types.MethodVal {
-		return f.method(f.place(x), f.typeOf(x), m, 0)
+		return f.methodValue(f.place(x), f.typeOf(x), m, 0)
 	}
 	// A method expression, T.m, takes the receiver as its first argument.
 	return f.newFunction(nil, func(c call) value {
-		bound := f.method(f.allocate(c.arg(0)), f.typeOf(x), m, 0)
+		bound := f.methodValue(f.allocate(c.arg(0)), f.typeOf(x), m, 0)
 		c.args = c.args[min(1, len(c.args)):]
 		return f.invoke(bound, c)
 	})
 }
 
-// method returns the method with the name of m for the receiver of type t in some places.
-func (a *analysis) method(places []place, t types.Type, m *types.Func, depth int) value {
+// methodValue looks up the method with the name of m in type t, and binds it to the receiver in
+// some places. depth counts the interfaces on the way.
+func (a *analysis) methodValue(places []place, t types.Type, m *types.Func, depth int) value {
 	found, indices, _ := types.LookupFieldOrMethod(t, true, m.Pkg(), m.Name())
 	fn, ok := found.(*types.Func)
 	if !ok || depth > maxEmbedding {
 		return nil
 	}
 	// All indices but the last select embedded fields.
-	places, t = a.follow(places, t, indices[:len(indices)-1])
+	places, t = a.selectFields(places, t, indices[:len(indices)-1])
 	if types.IsInterface(t) {
 		return a.dispatch(a.load(places, t), t, fn, depth+1)
 	}
 	places, t = a.dereference(places, t)
 	if hasPointerReceiver(fn) {
-		return a.function(fn, t, pointerTo(places))
+		return a.functionValue(fn, t, pointerTo(places))
 	}
-	return a.function(fn, t, a.load(places, t))
+	return a.functionValue(fn, t, a.load(places, t))
 }
 
 func hasPointerReceiver(fn *types.Func) bool {
@@ -186,22 +192,22 @@ func hasPointerReceiver(fn *types.Func) bool {
 // type of the value.
 func (a *analysis) dispatch(v value, iface types.Type, m *types.Func, depth int) (methods value) {
 	seen := map[dynamicType]bool{}
-	for _, r := range v {
+	for _, ref := range v {
 		// A path that is not empty leads into the value, and is not the value itself.
-		if r.at != "" || seen[r.typ] {
+		if ref.path != "" || seen[ref.typ] {
 			continue
 		}
-		seen[r.typ] = true
-		receiver := v.without(func(other reference) bool { return other.at == "" && other.typ != r.typ })
-		switch t := r.typ.named; {
+		seen[ref.typ] = true
+		receiver := v.without(func(other reference) bool { return other.path == "" && other.typ != ref.typ })
+		switch t := ref.typ.named; {
 		case t == nil: // the dynamic type is unknown
 			methods = methods.with(a.anyMethod(receiver, iface, m))
-		case r.typ.pointer:
-			methods = methods.with(a.method(a.allocate(receiver), types.NewPointer(t), m, depth))
+		case ref.typ.pointer:
+			methods = methods.with(a.methodValue(a.allocate(receiver), types.NewPointer(t), m, depth))
 		case types.IsInterface(t): // a library has returned it
-			methods = methods.with(a.function(m, t, receiver))
+			methods = methods.with(a.functionValue(m, t, receiver))
 		default:
-			methods = methods.with(a.method(a.allocate(receiver), t, m, depth))
+			methods = methods.with(a.methodValue(a.allocate(receiver), t, m, depth))
 		}
 	}
 	return methods
@@ -210,10 +216,10 @@ func (a *analysis) dispatch(v value, iface types.Type, m *types.Func, depth int)
 // anyMethod is dispatch for a value of unknown type, which can be each type that implements the
 // interface.
 func (a *analysis) anyMethod(receiver value, iface types.Type, m *types.Func) value {
-	methods := a.function(m, iface, receiver)
+	methods := a.functionValue(m, iface, receiver)
 	for _, fn := range a.methods[m.Name()] {
 		if t := fn.Signature().Recv().Type(); types.AssignableTo(t, iface) {
-			methods = methods.with(a.function(fn, t, a.assert(receiver, t)))
+			methods = methods.with(a.functionValue(fn, t, a.assertType(receiver, t)))
 		}
 	}
 	return methods
@@ -221,7 +227,7 @@ func (a *analysis) anyMethod(receiver value, iface types.Type, m *types.Func) va
 
 func (f *frame) evalCall(x *ast.CallExpr) value {
 	count := len(x.Args)
-	if count == 1 {
+	if count == 1 { // f(g()) passes all results of g
 		if results, ok := f.typeOf(x.Args[0]).(*types.Tuple); ok {
 			count = results.Len()
 		}
@@ -232,11 +238,12 @@ func (f *frame) evalCall(x *ast.CallExpr) value {
 		return f.callBuiltin(x, c)
 	case fun.IsType() && len(c.arg(0).targets()) == 0: // such as []byte(text)
 		return c.arg(0).with(f.newSlice(c.result))
-	case fun.IsType():
+	case fun.IsType(): // any other conversion keeps the references
 		return c.arg(0)
 	}
 	sig, ok := f.typeOf(x.Fun).Underlying().(*types.Signature)
 	if ok && sig.Variadic() && !x.Ellipsis.IsValid() && count >= sig.Params().Len() {
+		// Put the variadic arguments into one slice.
 		fixed := sig.Params().Len() - 1
 		rest := slices.Concat(c.args[fixed:]...)
 		c.args = append(c.args[:fixed], pointerTo(f.allocate(rest.under(elementStep))))
@@ -254,7 +261,7 @@ func (a *analysis) newSlice(t types.Type) value {
 
 // elements returns the elements of a container whose type is t.
 func (a *analysis) elements(container value, t types.Type) value {
-	return a.load(inside(container.targets(), elementStep), elementType(t))
+	return a.load(partsAt(container.targets(), elementStep), elementType(t))
 }
 
 func (f *frame) callBuiltin(x *ast.CallExpr, c call) value {
@@ -262,14 +269,14 @@ func (f *frame) callBuiltin(x *ast.CallExpr, c call) value {
 	case "make", "new":
 		return pointerTo(f.allocate(c.arg(0)))
 	case "clear", "delete":
-		f.change(c.arg(0).targets())
+		f.recordWrite(c.arg(0).targets())
 	case "copy":
 		if len(x.Args) > 0 {
-			f.store(inside(c.arg(0).targets(), elementStep), f.elements(c.arg(1), f.typeOf(x.Args[0])))
+			f.store(partsAt(c.arg(0).targets(), elementStep), f.elements(c.arg(1), f.typeOf(x.Args[0])))
 		}
 	case "append":
 		// Appending to a slice such as s[:n] overwrites the array behind it.
-		f.change(c.arg(0).without(func(r reference) bool { return !r.short }).targets())
+		f.recordWrite(c.arg(0).without(func(r reference) bool { return !r.isShortSlice }).targets())
 		var added value
 		for i := 1; i < len(c.args); i++ {
 			added = added.with(c.args[i])
@@ -277,9 +284,10 @@ func (f *frame) callBuiltin(x *ast.CallExpr, c call) value {
 		if x.Ellipsis.IsValid() {
 			added = f.elements(added, c.result)
 		}
+		// The result counts as a new array, with the old and the added elements.
 		longer := f.allocate(f.elements(c.arg(0), c.result).under(elementStep))
 		if len(added) > 0 {
-			f.store(inside(longer, elementStep), added)
+			f.store(partsAt(longer, elementStep), added)
 		}
 		return pointerTo(longer)
 	}

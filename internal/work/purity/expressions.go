@@ -7,10 +7,10 @@ import (
 )
 
 // This file evaluates expressions. A value is the set of references that a Go value can hold, and a
-// place is the part of an object to which a reference leads, such as a field. Each lookup returns
-// all places that are possible.
+// place is the part of an object to which a reference leads, such as a field. A step is one part of
+// the path to a place (see memory.go). Each lookup returns all places that are possible.
 
-var invalid = types.Typ[types.Invalid]
+var invalidType = types.Typ[types.Invalid]
 
 // typeOf returns the type of an expression, without the "ok" of an assertion, a look-up or a
 // receive.
@@ -21,7 +21,7 @@ func (a *analysis) typeOf(x ast.Expr) types.Type {
 		return pair.At(0).Type()
 	}
 	if t == nil {
-		return invalid
+		return invalidType
 	}
 	return t
 }
@@ -41,7 +41,7 @@ func elementType(t types.Type) types.Type {
 			return last
 		}
 	}
-	return invalid
+	return invalidType
 }
 
 // tuple returns the value of a call with these results.
@@ -80,27 +80,29 @@ func (f *frame) eval(x ast.Expr) value {
 	}
 	v, t := f.compute(ast.Unparen(x)), f.typeOf(x)
 	switch {
-	case types.IsInterface(t), t == invalid:
+	case types.IsInterface(t), t == invalidType:
 		return v
-	case isPlain(t):
+	case isBasic(t):
 		v = nil
 	}
 	return v.withType(t)
 }
 
-// compute is eval without the dynamic type.
+// compute is eval without the dynamic type. The cases that do not return denote memory, such as a
+// variable or a field, whose value the last line loads.
 func (f *frame) compute(x ast.Expr) value {
 	switch x := x.(type) {
 	case *ast.Ident:
 		if fn, ok := f.Info.Uses[x].(*types.Func); ok {
-			return f.function(fn, nil, nil)
+			return f.functionValue(fn, nil, nil)
 		}
 	case *ast.SelectorExpr:
 		fn, isFunction := f.Info.Uses[x.Sel].(*types.Func)
-		if s := f.Info.Selections[x]; isFunction && s != nil {
-			return f.selectMethod(x.X, s.Kind(), fn)
-		} else if isFunction {
-			return f.function(fn, nil, nil)
+		if selection := f.Info.Selections[x]; isFunction && selection != nil {
+			return f.selectMethod(x.X, selection.Kind(), fn)
+		}
+		if isFunction { // of another package
+			return f.functionValue(fn, nil, nil)
 		}
 	case *ast.IndexListExpr: // a generic function with type arguments
 		return f.eval(x.X)
@@ -108,12 +110,12 @@ func (f *frame) compute(x ast.Expr) value {
 		if f.Info.Types[x.Index].IsType() { // a generic function with a type argument
 			return f.eval(x.X)
 		}
-	case *ast.StarExpr: // loaded below, like a variable
+	case *ast.StarExpr: // always denotes memory
 	case *ast.SliceExpr:
 		f.evalList([]ast.Expr{x.Low, x.High, x.Max}, 0) // only for the side effects
 		v := pointerTo(f.container(x.X))
 		for i := range v {
-			v[i].short = x.High != nil && !x.Slice3
+			v[i].isShortSlice = x.High != nil && !x.Slice3
 		}
 		return v
 	case *ast.UnaryExpr:
@@ -123,7 +125,7 @@ func (f *frame) compute(x ast.Expr) value {
 		f.eval(x.Y)
 		return nil
 	case *ast.TypeAssertExpr:
-		return f.assert(f.eval(x.X), f.typeOf(x))
+		return f.assertType(f.eval(x.X), f.typeOf(x))
 	case *ast.CompositeLit:
 		return f.composite(x)
 	case *ast.FuncLit:
@@ -144,19 +146,19 @@ func (f *frame) unary(x *ast.UnaryExpr) value {
 	if x.Op != token.ARROW {
 		return nil
 	}
-	f.change(channels) // a receive changes the channel
-	return f.load(inside(channels, elementStep), f.typeOf(x))
+	f.recordWrite(channels) // a receive changes the channel
+	return f.load(partsAt(channels, elementStep), f.typeOf(x))
 }
 
-// assert returns the value in an interface as a t. If a library has filled the interface, only one
-// reference stands for its content, so a struct gets a new reference for each field.
-func (a *analysis) assert(v value, t types.Type) value {
+// assertType returns the value of a type assertion to t. If a library has filled the interface,
+// only one reference stands for its content, so a struct gets a new reference for each field.
+func (a *analysis) assertType(v value, t types.Type) value {
 	if _, isStruct := t.Underlying().(*types.Struct); !isStruct {
 		return v
 	}
 	for _, r := range v {
-		if r.at == "" && r.typ.named == nil && r.isShared() {
-			v = v.with(a.unknown(t, r.to.owner))
+		if r.path == "" && r.typ.named == nil && r.isShared() {
+			v = v.with(a.unknownValue(t, r.target.owner))
 		}
 	}
 	return v
@@ -178,12 +180,12 @@ func (f *frame) place(x ast.Expr) []place {
 			return f.place(x.Sel)
 		}
 		if s.Kind() == types.FieldVal {
-			places, _ := f.follow(f.place(x.X), f.typeOf(x.X), s.Index())
+			places, _ := f.selectFields(f.place(x.X), f.typeOf(x.X), s.Index())
 			return places
 		}
 	case *ast.IndexExpr:
 		f.eval(x.Index)
-		return inside(f.container(x.X), elementStep)
+		return partsAt(f.container(x.X), elementStep)
 	case *ast.StarExpr:
 		return f.eval(x.X).targets()
 	}
@@ -206,30 +208,30 @@ func (a *analysis) dereference(places []place, t types.Type) ([]place, types.Typ
 	return places, t
 }
 
-// follow selects a sequence of fields, given by their indices.
-func (a *analysis) follow(places []place, t types.Type, indices []int) ([]place, types.Type) {
+// selectFields selects a sequence of fields, given by their indices.
+func (a *analysis) selectFields(places []place, t types.Type, indices []int) ([]place, types.Type) {
 	for _, i := range indices {
 		places, t = a.dereference(places, t)
 		fields, ok := t.Underlying().(*types.Struct)
 		if !ok {
-			return nil, invalid
+			return nil, invalidType
 		}
-		places, t = inside(places, fields.Field(i).Name()+"/"), fields.Field(i).Type()
+		places, t = partsAt(places, fieldStep(fields.Field(i).Name())), fields.Field(i).Type()
 	}
 	return places, t
 }
 
-func (f *frame) composite(x *ast.CompositeLit) (v value) {
-	t := f.typeOf(x).Underlying()
+func (f *frame) composite(literal *ast.CompositeLit) (v value) {
+	t := f.typeOf(literal).Underlying()
 	pointer, isPointer := t.(*types.Pointer) // an element of a literal can omit "&T"
 	if isPointer {
 		t = pointer.Elem().Underlying()
 	}
 	fields, isStruct := t.(*types.Struct)
-	for i, element := range x.Elts {
+	for i, element := range literal.Elts {
 		step := elementStep
 		if isStruct && i < fields.NumFields() {
-			step = fields.Field(i).Name() + "/"
+			step = fieldStep(fields.Field(i).Name())
 		}
 		if pair, ok := element.(*ast.KeyValueExpr); ok {
 			element = pair.Value
@@ -241,7 +243,7 @@ func (f *frame) composite(x *ast.CompositeLit) (v value) {
 		}
 		v = v.withUpTo(f.eval(element).under(step), maxListed)
 	}
-	if _, isArray := t.(*types.Array); !isArray && !isStruct {
+	if _, isArray := t.(*types.Array); !isArray && !isStruct { // a slice or map refers to its elements
 		v = pointerTo(f.allocate(v))
 	}
 	if isPointer {
@@ -258,9 +260,9 @@ func (a *analysis) keyPath(t *types.Struct, key ast.Expr) (path string) {
 		_, indices, _ := types.LookupFieldOrMethod(t, false, field.Pkg(), field.Name())
 		for i := 0; i < len(indices)-1 && t != nil; i++ {
 			embedded := t.Field(indices[i])
-			path += embedded.Name() + "/"
+			path += fieldStep(embedded.Name())
 			t, _ = embedded.Type().Underlying().(*types.Struct)
 		}
 	}
-	return path + types.ExprString(key) + "/"
+	return path + fieldStep(types.ExprString(key))
 }

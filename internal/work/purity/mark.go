@@ -20,48 +20,49 @@ func Marked(source string) (marked []string) {
 	file := token.NewFileSet().AddFile("", -1, len(source))
 	s.Init(file, []byte(source), nil, scanner.ScanComments)
 	var (
-		previous   = token.SEMICOLON
-		depth      int      // of brackets, without those of a group of variables
-		inNames    = true   // the statement has had only "var", names and commas
-		names      []string // of the latest statement
-		line       int      // of these names
-		above, all bool     // the mark is above the statement, or above its group
+		previous  = token.SEMICOLON
+		depth     int      // of brackets, without those of a group of variables
+		inNames   = true   // the statement has had only "var", names and commas
+		names     []string // of the latest statement
+		namesLine int      // of these names
+
+		markAboveStatement, markAboveGroup bool
 	)
 	// A mark at the end of a line applies to the names before it. Any other mark applies to the
 	// next statement, or to all of "var ( … )".
-	for pos, t, text := s.Scan(); t != token.EOF; pos, t, text = s.Scan() {
+	for pos, tok, text := s.Scan(); tok != token.EOF; pos, tok, text = s.Scan() {
 		switch {
-		case t == token.COMMENT:
+		case tok == token.COMMENT:
 			isMark := strings.Fields(text)[0] == Mark
-			if isMark && file.Line(pos) == line {
+			if isMark && file.Line(pos) == namesLine {
 				marked = append(marked, names...)
 			} else if isMark && inNames {
-				above = true
+				markAboveStatement = true
 			}
 			continue
-		case t == token.SEMICOLON && depth == 0:
-			inNames, above = true, false
-		case inNames && t == token.LPAREN && previous == token.VAR:
-			all = above
-		case t == token.RPAREN && depth == 0:
-			all = false
-		case inNames && t == token.IDENT && previous != token.IDENT:
+		case tok == token.SEMICOLON && depth == 0:
+			inNames, markAboveStatement = true, false
+		case inNames && tok == token.LPAREN && previous == token.VAR: // a group begins
+			markAboveGroup = markAboveStatement
+		case tok == token.RPAREN && depth == 0: // the group ends
+			markAboveGroup = false
+		case inNames && tok == token.IDENT && previous != token.IDENT: // a name; a type would follow a name
 			if previous != token.COMMA {
-				names, line = nil, file.Line(pos)
+				names, namesLine = nil, file.Line(pos)
 			}
 			names = append(names, text)
-			if above || all {
+			if markAboveStatement || markAboveGroup {
 				marked = append(marked, text)
 			}
-		case t == token.LPAREN, t == token.LBRACK, t == token.LBRACE:
+		case tok == token.LPAREN, tok == token.LBRACK, tok == token.LBRACE:
 			depth++
 			inNames = false
-		case t == token.RPAREN, t == token.RBRACK, t == token.RBRACE:
+		case tok == token.RPAREN, tok == token.RBRACK, tok == token.RBRACE:
 			depth--
-		case t != token.VAR && t != token.COMMA:
+		case tok != token.VAR && tok != token.COMMA:
 			inNames = false
 		}
-		previous = t
+		previous = tok
 	}
 	return marked
 }

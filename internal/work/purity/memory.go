@@ -7,12 +7,17 @@ import (
 	"strings"
 )
 
+// This file is the model of memory. An object has a value, which is a set of references, and each
+// reference leads to a place in another object. Numbers and texts do not appear. An object that a
+// package variable reaches has that variable as its owner, and is called shared. A write to a
+// shared object is the change that the analysis looks for.
+
 // object is a variable, an allocation or a function.
 type object struct {
 	content value
 	owner   *types.Var       // the package variable to which it belongs, or nil
 	opaque  bool             // it can have references that content lacks, because a library has filled it
-	born    int              // its number; 0 for a package variable
+	number  int              // counts the allocations; 0 for a package variable
 	call    func(call) value // set for a function
 }
 
@@ -29,6 +34,9 @@ const (
 	hiddenStep  = "[hidden]/" // for what a closure or a value of a library holds
 )
 
+func fieldStep(name string) string { return name + "/" }
+
+// resultStep returns the step to one of several results of a call.
 func resultStep(i int) string { return strconv.Itoa(i) + "/" }
 
 // value is the set of references that a Go value can have. It is immutable.
@@ -37,10 +45,10 @@ type value []reference
 // reference is a pointer, slice, map, channel or function in a value. One without a target only
 // records a type.
 type reference struct {
-	at    string // path in the value
-	to    place
-	typ   dynamicType
-	short bool // it is a slice that ends before its array does, so append overwrites the array
+	path         string // at which the reference lies in its value; empty if it is the value itself
+	target       place
+	typ          dynamicType
+	isShortSlice bool // it is a slice that ends before its array does, so append overwrites the array
 }
 
 // dynamicType is the type T or *T of a value, which decides the calls through an interface.
@@ -74,11 +82,11 @@ func (v value) withUpTo(other value, limit int) value {
 
 // hasRoomFor reports whether a value lacks a reference, and has fewer similar ones than the limit.
 func (v value) hasRoomFor(r reference, limit int) bool {
-	if r.to.object != nil && r.to.call != nil {
+	if r.target.object != nil && r.target.call != nil {
 		limit = maxListed
 	}
 	for _, known := range v {
-		if known.typ != r.typ || known.owner() != r.owner() || known.at != r.at {
+		if known.typ != r.typ || known.owner() != r.owner() || known.path != r.path {
 			continue
 		}
 		limit--
@@ -92,8 +100,8 @@ func (v value) hasRoomFor(r reference, limit int) bool {
 // part returns the value at a path.
 func (v value) part(path string) (part value) {
 	for _, r := range v {
-		if rest, ok := strings.CutPrefix(r.at, path); ok {
-			r.at = rest
+		if rest, ok := strings.CutPrefix(r.path, path); ok {
+			r.path = rest
 			part = append(part, r)
 		}
 	}
@@ -104,7 +112,7 @@ func (v value) part(path string) (part value) {
 func (v value) under(path string) value {
 	v = slices.Clone(v)
 	for i := range v {
-		v[i].at = path + v[i].at
+		v[i].path = path + v[i].path
 	}
 	return v
 }
@@ -116,8 +124,8 @@ func (v value) without(drop func(reference) bool) value {
 // targets returns the places to which a pointer, slice, map, channel or function refers.
 func (v value) targets() (places []place) {
 	for _, r := range v {
-		if r.at == "" && r.to.object != nil {
-			places = append(places, r.to)
+		if r.path == "" && r.target.object != nil {
+			places = append(places, r.target)
 		}
 	}
 	return places
@@ -127,16 +135,17 @@ func (v value) targets() (places []place) {
 func (v value) withType(t types.Type) value {
 	var d dynamicType
 	if p, ok := types.Unalias(t).(*types.Pointer); ok {
-		t, d.pointer = p.Elem(), true
+		t = p.Elem()
+		d.pointer = true
 	}
 	d.named, _ = types.Unalias(t).(*types.Named)
-	// Replace the reference without a target that records the old type.
-	v = v.without(func(r reference) bool { return r.at == "" && r.to.object == nil })
+	// A value without a target keeps its type in an empty reference. Replace that reference.
+	v = v.without(func(r reference) bool { return r.path == "" && r.target.object == nil })
 	if d.named != nil && len(v.targets()) == 0 {
 		v = append(v, reference{})
 	}
 	for i := range v {
-		if v[i].at == "" {
+		if v[i].path == "" {
 			v[i].typ = d
 		}
 	}
@@ -145,23 +154,23 @@ func (v value) withType(t types.Type) value {
 
 // owner returns the package variable to whose memory a reference leads, or nil.
 func (r reference) owner() *types.Var {
-	if r.to.object == nil {
+	if r.target.object == nil {
 		return nil
 	}
-	return r.to.owner
+	return r.target.owner
 }
 
 func (r reference) isShared() bool { return r.owner() != nil }
 
 func pointerTo(places []place) (v value) {
 	for _, p := range places {
-		v = append(v, reference{to: p})
+		v = append(v, reference{target: p})
 	}
 	return v
 }
 
-// inside returns a field or the elements of each place.
-func inside(places []place, step string) (parts []place) {
+// partsAt returns a field or the elements of each place.
+func partsAt(places []place, step string) (parts []place) {
 	for _, p := range places {
 		parts = append(parts, place{p.object, p.path + step})
 	}
@@ -171,18 +180,18 @@ func inside(places []place, step string) (parts []place) {
 // allocate returns a new object with the given content.
 func (a *analysis) allocate(content value) []place {
 	a.objects++
-	return []place{{object: &object{content: content, born: a.objects}}}
+	return []place{{object: &object{content: content, number: a.objects}}}
 }
 
-// unknown returns a value of type t whose references lead to memory with unknown content that
+// unknownValue returns a value of type t whose references lead to memory with unknown content that
 // belongs to the given variable, which can be nil.
-func (a *analysis) unknown(t types.Type, owner *types.Var) value {
+func (a *analysis) unknownValue(t types.Type, owner *types.Var) value {
 	return a.load([]place{{object: &object{owner: owner, opaque: true}}}, t)
 }
 
 // load returns the value of type t in some places.
 func (a *analysis) load(places []place, t types.Type) (v value) {
-	if isPlain(t) {
+	if isBasic(t) {
 		return nil
 	}
 	for _, p := range places {
@@ -196,15 +205,15 @@ func (a *analysis) load(places []place, t types.Type) (v value) {
 			if len(known.part(path)) == 0 {
 				target := a.allocate(nil)[0]
 				target.owner, target.opaque = p.owner, true
-				v = v.with(value{{at: path, to: target}})
+				v = v.with(value{{path: path, target: target}})
 			}
 		}
 	}
 	return v
 }
 
-// isPlain reports whether t is a number, a string or a bool.
-func isPlain(t types.Type) bool {
+// isBasic reports whether t is a number, a string or a bool.
+func isBasic(t types.Type) bool {
 	basic, ok := t.Underlying().(*types.Basic)
 	return ok && basic.Kind() != types.Invalid
 }
@@ -219,34 +228,34 @@ func referencePaths(t types.Type) (paths []string) {
 	switch u := t.Underlying().(type) {
 	case *types.Struct:
 		for field := range u.Fields() {
-			add(field.Name()+"/", field.Type())
+			add(fieldStep(field.Name()), field.Type())
 		}
 	case *types.Array:
 		add(elementStep, u.Elem())
 	default:
-		if !isPlain(t) {
+		if !isBasic(t) {
 			return []string{""}
 		}
 	}
 	return paths
 }
 
-// change records a write to some places.
-func (a *analysis) change(places []place) {
+// recordWrite records a write to some places as a change of the package variables that own them.
+func (a *analysis) recordWrite(places []place) {
 	for _, p := range places {
-		if p.owner != nil && !a.once && a.changed[p.owner] == "" {
-			a.changed[p.owner] = a.current
+		if p.owner != nil && !a.runsOnce && a.changed[p.owner] == "" {
+			a.changed[p.owner] = a.currentFunction
 		}
 	}
 }
 
-// store assigns a value to some places.
+// store assigns a value to some places. Shared memory keeps its old references too.
 //
 // In local memory, the value replaces the old one. An element stands for all elements, so the
 // others stay, unless they refer to a package variable: code that replaces such an element is taken
 // for a deep copy, which replaces all of them.
 func (a *analysis) store(places []place, v value) {
-	a.change(places)
+	a.recordWrite(places)
 	for _, p := range places {
 		if p.owner != nil {
 			adopt(v, p.owner)
@@ -254,47 +263,47 @@ func (a *analysis) store(places []place, v value) {
 			continue
 		}
 		isElement := strings.Contains(p.path, elementStep)
-		isReplaced := func(r reference) bool { return strings.HasPrefix(r.at, p.path) && (!isElement || r.isShared()) }
-		a.set(p.object, p.content.without(isReplaced).with(v.under(p.path)))
+		isReplaced := func(r reference) bool { return strings.HasPrefix(r.path, p.path) && (!isElement || r.isShared()) }
+		a.setContent(p.object, p.content.without(isReplaced).with(v.under(p.path)))
 	}
 }
 
 // adopt gives all local memory that a value reaches to a package variable.
 func adopt(v value, owner *types.Var) {
 	for _, r := range v {
-		if r.to.object != nil && r.to.owner == nil {
-			r.to.owner = owner
-			adopt(r.to.content, owner)
+		if r.target.object != nil && r.target.owner == nil {
+			r.target.owner = owner
+			adopt(r.target.content, owner)
 		}
 	}
 }
 
 // branch is code that runs only under a condition.
 type branch struct {
-	began  int               // number of the objects before it
-	before map[*object]value // the old contents of those that it has set
+	objectsBefore int               // number of the objects before it
+	oldContents   map[*object]value // the old contents of those that it has set
 }
 
-// set replaces the content of an object. Inside a branch it saves the old content of an object that
-// is older than the branch, so that oneOf can restore it.
-func (a *analysis) set(o *object, content value) {
-	if b := a.branch; b != nil && o.born <= b.began {
-		if _, saved := b.before[o]; !saved {
-			b.before[o] = o.content
+// setContent replaces the content of an object. Inside a branch it saves the old content of an
+// object that is older than the branch, so that runBranches can restore it.
+func (a *analysis) setContent(o *object, content value) {
+	if b := a.branch; b != nil && o.number <= b.objectsBefore {
+		if _, saved := b.oldContents[o]; !saved {
+			b.oldContents[o] = o.content
 		}
 	}
 	o.content = content
 }
 
-// oneOf runs each branch from the present state, and continues with the union of their outcomes. It
-// reports whether an existing object has gained a reference to a package variable.
-func (a *analysis) oneOf(branches ...func()) (gained bool) {
+// runBranches runs each branch from the present state, and continues with the union of their
+// outcomes. It reports whether an existing object has gained a reference to a package variable.
+func (a *analysis) runBranches(branches ...func()) (gained bool) {
 	outer := a.branch
 	outcomes := map[*object][]value{}
 	for _, run := range branches {
-		a.branch = &branch{began: a.objects, before: map[*object]value{}}
+		a.branch = &branch{objectsBefore: a.objects, oldContents: map[*object]value{}}
 		run()
-		for o, old := range a.branch.before {
+		for o, old := range a.branch.oldContents {
 			outcomes[o] = append(outcomes[o], o.content)
 			o.content = old
 		}
@@ -310,7 +319,7 @@ func (a *analysis) oneOf(branches ...func()) (gained bool) {
 		}
 		isGain := func(r reference) bool { return r.isShared() && !slices.Contains(o.content, r) }
 		gained = gained || slices.ContainsFunc(union, isGain)
-		a.set(o, union)
+		a.setContent(o, union)
 	}
 	return gained
 }

@@ -1,5 +1,5 @@
-// Package purity finds the package variables that the function of a map changes. farm decides which
-// inputs share a process, so the results of such a function are a matter of chance.
+// Package purity finds the package variables that the function of a job of "farm map" changes. farm
+// decides which inputs share a process, so the results of such a function are a matter of chance.
 //
 // The package interprets the source abstractly: first the initialization, and then one call. It
 // ignores numbers and texts, and tracks only what each pointer, slice, map, function and interface
@@ -47,15 +47,15 @@ type analysis struct {
 	variables map[*types.Var]*object   // of packages, including those of libraries
 	watched   map[*types.Var]bool      // the user's package variables without the mark
 
-	steps   int                   // number of the statements so far, and of the possible targets of calls
-	objects int                   // number of objects so far
-	branch  *branch               // the innermost one that runs, or nil
-	visits  map[visit]int         // how often each visit has happened
-	active  map[visit]bool        // calls that have not returned
-	current string                // name of the function that runs
-	once    bool                  // the code runs once in a process, so its writes are no changes
-	seeded  []place               // the generator of math/rand, if it has a constant seed from the start of the process
-	changed map[*types.Var]string // the function that has first changed each variable
+	steps           int                   // number of the statements so far, and of the possible targets of calls
+	objects         int                   // number of objects so far
+	branch          *branch               // the innermost one that runs, or nil
+	visits          map[visit]int         // how often each visit has happened
+	active          map[visit]bool        // calls that have not returned
+	currentFunction string                // name of the function that runs
+	runsOnce        bool                  // the code runs once in a process, so its writes are no changes
+	seededGenerator []place               // the generator of math/rand, if it has a constant seed from the start of the process
+	changed         map[*types.Var]string // the function that has first changed each variable
 }
 
 // Check returns the refusal of a function that changes package variables, or nil.
@@ -63,14 +63,14 @@ func (p Program) Check(function string) *api.Finding {
 	main := p.Packages[len(p.Packages)-1].Types
 	var names []string
 	imports := main.Imports()
-	for v, in := range p.changes(main.Scope().Lookup(function)) {
+	for v, changedIn := range p.changes(main.Scope().Lookup(function)) {
 		name := v.Name()
 		if v.Pkg() != main {
 			name = v.Pkg().Name() + "." + name
 			imports = slices.Concat(imports, v.Pkg().Imports(), []*types.Package{v.Pkg()})
 		}
-		if in != function {
-			name += " (in " + in + ")"
+		if changedIn != function {
+			name += " (in " + changedIn + ")"
 		}
 		names = append(names, name)
 	}
@@ -78,17 +78,19 @@ func (p Program) Check(function string) *api.Finding {
 		return nil
 	}
 	slices.Sort(names)
-	noun, source := "variable", "rand.NewPCG(7, uint64(n))"
+	noun := "variable"
 	if len(names) > 1 {
 		noun = "variables"
 	}
+	// The advice uses the version of package rand that the code imports.
+	sourceExample := "rand.NewPCG(7, uint64(n))"
 	if slices.ContainsFunc(imports, func(i *types.Package) bool { return i.Path() == "math/rand" }) {
-		source = "rand.NewSource(int64(n))"
+		sourceExample = "rand.NewSource(int64(n))"
 	}
 	const text = "%s changes the package %s %s, so its results would depend on how farm divides the inputs. " +
 		"Use a local variable, and seed a generator from the input n: rng := rand.New(%s). " +
 		"If a variable cannot change a result, like a memo table, write the line %s above its declaration"
-	return warning.RefusalOfNew(warning.PackageVariables, function, text, function, noun, strings.Join(names, ", "), source, Mark)
+	return warning.RefusalOfNew(warning.PackageVariables, function, text, function, noun, strings.Join(names, ", "), sourceExample, Mark)
 }
 
 // changes returns the variables that a call of a function changes, each with the name of the
@@ -104,17 +106,19 @@ func (p Program) changes(function types.Object) map[*types.Var]string {
 	if !ok || (len(a.watched) == 0 && !p.CanSeed) {
 		return nil
 	}
-	a.once = true
+	// Run the initialization, whose writes are no changes, and then one call with unknown inputs.
+	a.runsOnce = true
 	for _, pkg := range p.Packages {
 		a.initialize(pkg)
 	}
-	a.once, a.steps = false, 0
+	a.runsOnce = false
+	a.steps = 0
 	clear(a.visits)
 	var inputs []value
 	for parameter := range fn.Signature().Params().Variables() {
-		inputs = append(inputs, a.unknown(parameter.Type(), nil))
+		inputs = append(inputs, a.unknownValue(parameter.Type(), nil))
 	}
-	a.invoke(a.function(fn, nil, nil), call{args: inputs})
+	a.invoke(a.functionValue(fn, nil, nil), call{args: inputs})
 	maps.DeleteFunc(a.changed, func(v *types.Var, _ string) bool { return !a.watched[v] })
 	return a.changed
 }
@@ -148,9 +152,9 @@ func (a *analysis) declare(pkg Package) {
 // initialize gives the variables of a package their first values, and runs its init functions.
 func (a *analysis) initialize(pkg Package) {
 	f := a.newFrame(nil)
-	for _, in := range pkg.InitOrder {
-		for i, v := range f.evalList([]ast.Expr{in.Rhs}, len(in.Lhs)) {
-			a.store(f.variable(in.Lhs[i]), v)
+	for _, initializer := range pkg.InitOrder {
+		for i, v := range f.evalList([]ast.Expr{initializer.Rhs}, len(initializer.Lhs)) {
+			a.store(f.variable(initializer.Lhs[i]), v)
 		}
 	}
 	for _, d := range pkg.functions() {

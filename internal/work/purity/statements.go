@@ -10,7 +10,8 @@ import (
 )
 
 // This file interprets statements. Conditions are usually unknown, so the analysis runs every
-// branch from the same state, and continues with the union of the outcomes.
+// branch from the same state, and continues with the union of the outcomes. A value is the set of
+// references that a Go value can hold, and a place is a part of an object (see memory.go).
 
 // frame is one call of a function.
 type frame struct {
@@ -69,16 +70,16 @@ func (f *frame) run(s ast.Stmt) {
 	case *ast.DeferStmt:
 		f.eval(s.Call)
 	case *ast.IncDecStmt:
-		f.change(f.place(s.X))
+		f.recordWrite(f.place(s.X))
 	case *ast.AssignStmt:
 		for i, v := range f.evalList(s.Rhs, len(s.Lhs)) {
 			f.assign(s.Lhs[i], v)
 		}
 	case *ast.DeclStmt:
 		f.declareLocals(s)
-	case *ast.SendStmt: // only a receiver can see the change
+	case *ast.SendStmt: // a send to a shared channel is no change, because only a receive can see it
 		channels := f.eval(s.Chan).without(reference.isShared)
-		f.store(inside(channels.targets(), elementStep), f.eval(s.Value))
+		f.store(partsAt(channels.targets(), elementStep), f.eval(s.Value))
 	case *ast.ReturnStmt:
 		f.runReturn(s)
 	case *ast.IfStmt:
@@ -152,10 +153,12 @@ func (f *frame) runIf(s *ast.IfStmt) {
 		f.run(s.Body)
 	case isConstant, f.setsUnusedDefault(s): // the body never runs
 		f.run(s.Else)
-	case s.Else == nil && f.testsSharedMemory(s.Cond): // as in "if c.rows != nil { c.rows = clone(c.rows) }"
+	case s.Else == nil && f.testsSharedMemory(s.Cond):
+		// Without the body there is no shared memory, as in
+		// "if c.rows != nil { c.rows = clone(c.rows) }".
 		f.run(s.Body)
 	default:
-		f.oneOf(func() { f.run(s.Body) }, func() { f.run(s.Else) })
+		f.runBranches(func() { f.run(s.Body) }, func() { f.run(s.Else) })
 	}
 }
 
@@ -196,38 +199,39 @@ func (f *frame) setsUnusedDefault(s *ast.IfStmt) bool {
 	return len(places) > 0 && !slices.ContainsFunc(places, mayBeNil)
 }
 
-// loop runs a round of a loop. A second round follows if the first has moved a reference to a
+// loop runs one iteration of a loop. A second one follows if the first has moved a reference to a
 // package variable, as the swap of two buffers does.
-func (f *frame) loop(s ast.Stmt, round func()) {
-	if f.oneOf(round) && f.mayVisit(visit{body: s}) {
-		round()
+func (f *frame) loop(s ast.Stmt, iterate func()) {
+	if f.runBranches(iterate) && f.mayVisit(visit{body: s}) {
+		iterate()
 	}
 }
 
 func (f *frame) runRange(s *ast.RangeStmt) {
-	round := func(key, element value) {
+	iterate := func(key, element value) {
 		f.assign(s.Key, key)
 		f.assign(s.Value, element)
 		f.run(s.Body)
 	}
 	t, places := f.typeOf(s.X), f.container(s.X)
-	element := f.load(inside(places, elementStep), elementType(t))
+	element := f.load(partsAt(places, elementStep), elementType(t))
 	var key value
 	switch u := t.Underlying().(type) {
 	case *types.Map:
-		key = f.load(inside(places, keyStep), u.Key())
+		key = f.load(partsAt(places, keyStep), u.Key())
 	case *types.Chan:
-		f.change(places)
+		f.recordWrite(places)
 		key = element // the only variable of a range over a channel gets the elements
 	case *types.Signature:
 		key = element // of an iterator from a library
+		// Call the iterator, and collect what it yields.
 		yield := f.newFunction(nil, func(c call) value {
 			key, element = key.with(c.arg(0)), element.with(c.arg(1))
 			return nil
 		})
 		f.invoke(pointerTo(places), call{site: s, args: []value{yield}})
 	}
-	f.loop(s, func() { round(key, element) })
+	f.loop(s, func() { iterate(key, element) })
 }
 
 // runClauses runs the clauses of a switch or select. operand is that of a type switch.
@@ -246,14 +250,14 @@ func (f *frame) runClauses(body *ast.BlockStmt, operand value) {
 			f.evalList(c.List, len(c.List))
 			branches = append(branches, func() {
 				if v, ok := f.Info.Implicits[c].(*types.Var); ok {
-					f.locals[v] = f.allocate(f.assert(operand, v.Type()))
+					f.locals[v] = f.allocate(f.assertType(operand, v.Type()))
 				}
 				f.runAll(c.Body)
 			})
 		}
 	}
 	if !hasDefault {
-		branches = append(branches, func() {})
+		branches = append(branches, func() {}) // no clause runs
 	}
-	f.oneOf(branches...)
+	f.runBranches(branches...)
 }

@@ -5,8 +5,9 @@ package resources
 // feature level.
 
 const (
-	// StayingBytes is the size from which a namespace is worth waiting for. Maps and small objects
-	// of this size load in about a tenth of a second, which is the shortest wait on a worker.
+	// StayingBytes is the size from which a namespace should rather wait for its busy worker than
+	// move. Maps and small objects of this size load in about a tenth of a second, which is the
+	// shortest wait on a worker.
 	StayingBytes = 256 << 10
 	// CostlyMoveBytes is the size from which even a plain list lengthens that wait. Below feature
 	// level 7 it replaces StayingBytes.

@@ -33,7 +33,7 @@ const (
 	MaxNameBytes = 32
 )
 
-// Amounts are what a worker offers or a task asks for. Zero values mean nothing.
+// Amounts are what a worker offers or a task asks for. A zero field offers or asks for nothing.
 type Amounts struct {
 	CPUs    uint32
 	Memory  int64             // bytes
@@ -48,7 +48,9 @@ type Message interface {
 }
 
 // Of returns the amounts of a message, which may be a nil pointer. They share its map.
-func Of(m Message) Amounts { return Amounts{m.GetCpus(), m.GetMemory(), m.GetCounted()} }
+func Of(m Message) Amounts {
+	return Amounts{CPUs: m.GetCpus(), Memory: m.GetMemory(), Counted: m.GetCounted()}
+}
 
 // None reports whether all amounts are zero.
 func (a Amounts) None() bool { return a.CPUs == 0 && a.Memory == 0 && len(a.Counted) == 0 }
@@ -71,7 +73,9 @@ func Max(a, b Amounts) Amounts {
 }
 
 // Clone returns a copy with a map of its own.
-func (a Amounts) Clone() Amounts { return Amounts{a.CPUs, a.Memory, maps.Clone(a.Counted)} }
+func (a Amounts) Clone() Amounts {
+	return Amounts{CPUs: a.CPUs, Memory: a.Memory, Counted: maps.Clone(a.Counted)}
+}
 
 // Names returns the sorted names of the counted resources.
 func (a Amounts) Names() []string {

@@ -16,13 +16,13 @@ type Capacity struct {
 // nothing can therefore fill all slots.
 func Share(offer Amounts, slots int) Capacity {
 	n := int64(max(slots, 1))
-	return Capacity{min(WholeCPU, int64(offer.CPUs)*WholeCPU/n), min(GiB, offer.Memory/n)}
+	return Capacity{CPU: min(WholeCPU, int64(offer.CPUs)*WholeCPU/n), Memory: min(GiB, offer.Memory/n)}
 }
 
 // Sum adds up the requirements of the attempts on one worker. The zero value has no attempts.
 type Sum struct {
-	asked            Amounts
-	noCPUs, noMemory int64 // numbers of attempts that ask for none, and are charged the Share
+	asked                      Amounts
+	withoutCPUs, withoutMemory int64 // numbers of attempts that ask for none, and are charged the Share
 }
 
 // Add adds an attempt. Its requirement may be empty.
@@ -31,14 +31,16 @@ func (s *Sum) Add(requirement Amounts) { s.change(requirement, 1) }
 // Remove is the opposite of Add.
 func (s *Sum) Remove(requirement Amounts) { s.change(requirement, -1) }
 
-func (s *Sum) change(requirement Amounts, sign int64) {
-	s.asked.CPUs += uint32(sign) * requirement.CPUs
-	s.asked.Memory += sign * requirement.Memory
+// change adds a number of attempts with one requirement, or removes them if the number is negative.
+// The unsigned counts then wrap around to the right result.
+func (s *Sum) change(requirement Amounts, attempts int64) {
+	s.asked.CPUs += uint32(attempts) * requirement.CPUs
+	s.asked.Memory += attempts * requirement.Memory
 	if requirement.CPUs == 0 {
-		s.noCPUs += sign
+		s.withoutCPUs += attempts
 	}
 	if requirement.Memory == 0 {
-		s.noMemory += sign
+		s.withoutMemory += attempts
 	}
 	// Only for speed: a loop over no entries takes longer than all the code above.
 	if len(requirement.Counted) == 0 {
@@ -48,7 +50,7 @@ func (s *Sum) change(requirement Amounts, sign int64) {
 		if s.asked.Counted == nil {
 			s.asked.Counted = map[string]uint32{}
 		}
-		s.asked.Counted[name] += uint32(sign) * n
+		s.asked.Counted[name] += uint32(attempts) * n
 		if s.asked.Counted[name] == 0 {
 			delete(s.asked.Counted, name)
 		}
@@ -64,8 +66,8 @@ func (s *Sum) Asked() Amounts { return s.asked }
 func (s *Sum) Free(offer Amounts, slots int) Capacity {
 	share := Share(offer, slots)
 	return Capacity{
-		CPU:    (int64(offer.CPUs)-int64(s.asked.CPUs))*WholeCPU - s.noCPUs*share.CPU,
-		Memory: offer.Memory - s.asked.Memory - s.noMemory*share.Memory,
+		CPU:    (int64(offer.CPUs)-int64(s.asked.CPUs))*WholeCPU - s.withoutCPUs*share.CPU,
+		Memory: offer.Memory - s.asked.Memory - s.withoutMemory*share.Memory,
 	}
 }
 
@@ -93,7 +95,7 @@ func (s *Sum) With(other *Sum) Sum {
 	c := s.clone()
 	c.change(other.asked, 1)
 	// The call of change has counted other as one attempt, so set the true numbers.
-	c.noCPUs, c.noMemory = s.noCPUs+other.noCPUs, s.noMemory+other.noMemory
+	c.withoutCPUs, c.withoutMemory = s.withoutCPUs+other.withoutCPUs, s.withoutMemory+other.withoutMemory
 	return c
 }
 
@@ -102,7 +104,7 @@ func (s *Sum) Minus(part *Sum) Sum {
 	c := s.clone()
 	c.change(part.asked, -1)
 	// The call of change has counted part as one attempt, so set the true numbers.
-	c.noCPUs, c.noMemory = s.noCPUs-part.noCPUs, s.noMemory-part.noMemory
+	c.withoutCPUs, c.withoutMemory = s.withoutCPUs-part.withoutCPUs, s.withoutMemory-part.withoutMemory
 	return c
 }
 

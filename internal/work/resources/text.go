@@ -3,6 +3,7 @@ package resources
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -18,25 +19,25 @@ type unit struct {
 var (
 	binaryUnits  = []unit{{"TiB", TiB}, {"GiB", GiB}, {"MiB", MiB}, {"KiB", KiB}}
 	decimalUnits = []unit{{"TB", 1e12}, {"GB", 1e9}, {"MB", 1e6}, {"kB", 1e3}, {"B", 1}}
-	allUnits     = append(binaryUnits[:len(binaryUnits):len(binaryUnits)], decimalUnits...)
+	allUnits     = slices.Concat(binaryUnits, decimalUnits)
 )
 
 // ParseSize returns the bytes of a size such as 20GiB, 1.5GiB or 500MB. Only 0 needs no unit. It
 // refuses units such as G, which other programs read in two ways.
 func ParseSize(text string) (int64, error) {
-	rest := strings.TrimLeft(text, "0123456789.")
-	n, err := strconv.ParseFloat(text[:len(text)-len(rest)], 64)
-	if err == nil && n == 0 && rest == "" {
+	unitName := strings.TrimLeft(text, "0123456789.")
+	number, err := strconv.ParseFloat(text[:len(text)-len(unitName)], 64)
+	if err == nil && number == 0 && unitName == "" {
 		return 0, nil
 	}
 	for _, u := range allUnits {
-		if err != nil || !strings.EqualFold(strings.TrimPrefix(rest, " "), u.name) {
+		if err != nil || !strings.EqualFold(strings.TrimPrefix(unitName, " "), u.name) {
 			continue
 		}
-		if n*float64(u.bytes) > MaxMemory {
+		if number*float64(u.bytes) > MaxMemory {
 			return 0, fmt.Errorf("the size %s exceeds the limit of %s", names.Quote(text), FormatSize(MaxMemory))
 		}
-		return int64(math.Round(n * float64(u.bytes))), nil
+		return int64(math.Round(number * float64(u.bytes))), nil
 	}
 	return 0, fmt.Errorf("the size %s is invalid: use a number with the unit MiB, GiB, TiB, MB, GB or TB, such as 20GiB", names.Quote(text))
 }
@@ -52,7 +53,8 @@ func FormatSize(bytes int64) string {
 	}
 	for _, u := range binaryUnits {
 		if bytes >= u.bytes {
-			return strings.TrimSuffix(fmt.Sprintf("%d.%d", bytes/u.bytes, bytes%u.bytes*10/u.bytes), ".0") + u.name
+			whole, tenths := bytes/u.bytes, bytes%u.bytes*10/u.bytes
+			return strings.TrimSuffix(fmt.Sprintf("%d.%d", whole, tenths), ".0") + u.name
 		}
 	}
 	return strconv.FormatInt(bytes, 10) + "B"

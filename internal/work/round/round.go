@@ -24,8 +24,8 @@ type Place struct {
 	Group    []string // shared, so nobody changes it
 }
 
-// MustExist panics outside a step, where any answer of the named function of package farm could
-// lead to a wrong result.
+// MustExist panics if the task is not part of a step. function names the function of package farm
+// that has asked for the place, and that has no right answer then.
 func (p Place) MustExist(function string) {
 	if p.Round == 0 {
 		panic("farm." + function + ": this task is not part of a step: run it in a group of namespaces or with --rounds")
@@ -50,23 +50,24 @@ func Read(r *wire.Reader) Place {
 	return Place{Round: int(r.Int()), Position: int(r.Int()), Group: frame.ReadStrings(r)}
 }
 
-// Pipe is one end of the pipe between a worker and a process. The zero value is ready for use.
-type Pipe struct{ last []string }
+// Pipe is one end of the pipe between a worker and a process, which remembers the last group. The
+// sender calls Shorten, and both ends call Pass. The zero value is ready for use.
+type Pipe struct{ lastGroup []string }
 
 // Shorten returns the place without its group if the other end has that group.
-func (c *Pipe) Shorten(p Place) Place {
-	if SameGroup(p.Group, c.last) {
-		p.Group = nil
+func (p *Pipe) Shorten(place Place) Place {
+	if SameGroup(place.Group, p.lastGroup) {
+		place.Group = nil
 	}
-	return p
+	return place
 }
 
 // Pass records that a place has gone through the pipe, and returns it with its group.
-func (c *Pipe) Pass(p Place) Place {
-	if len(p.Group) > 0 {
-		c.last = p.Group
-	} else if p.Round > 0 { // the sender has left the group out
-		p.Group = c.last
+func (p *Pipe) Pass(place Place) Place {
+	if len(place.Group) > 0 {
+		p.lastGroup = place.Group
+	} else if place.Round > 0 { // the sender has left the group out
+		place.Group = p.lastGroup
 	}
-	return p
+	return place
 }

@@ -56,8 +56,8 @@ func Names() (names []string) {
 // Named returns the first source with a name. For any other text it returns 0, to which no rule
 // applies.
 func Named(name string) Source {
-	// Row 0 of the table is empty.
-	return Source(max(slices.IndexFunc(table[:], func(r row) bool { return r.name == name }), 0))
+	i := slices.IndexFunc(table[:], func(r row) bool { return r.name == name })
+	return Source(max(i, 0)) // row 0 of the table is empty
 }
 
 // CheckFilter returns an error unless the text is empty or names a source.

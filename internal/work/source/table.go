@@ -1,5 +1,9 @@
 package source
 
+// This file has the rules that depend on the source of a task. Most concern its failure: the
+// hearing says whether anybody has heard of that failure, which decides whether farm reports it as
+// a problem.
+
 // Hearing classifies a failure by who knows of it.
 type Hearing uint8
 
@@ -12,7 +16,8 @@ const (
 	Answer
 )
 
-// String returns the name of the hearing. The first two are states in filters.
+// String returns the name of the hearing. Filters of tasks accept "unheard" and "unconfirmed" as
+// states.
 func (h Hearing) String() string {
 	return [...]string{Unheard: "unheard", Unconfirmed: "unconfirmed", Answer: "answer"}[h]
 }
@@ -26,38 +31,40 @@ var (
 )
 
 // row has the rules of one source. The methods of Source explain its columns. awaited applies if
-// somebody has waited for the task, and alone if nobody has.
+// somebody has waited for the task, and notAwaited if nobody has.
 type row struct {
-	name           string
-	awaited, alone hearings
-	keepsStart     bool
-	bound          bool
-	owed           bool
+	name                string
+	awaited, notAwaited hearings
+	keepsStart          bool
+	bound               bool
+	owed                bool
 }
 
-// table is part of the state machine: a change of a released row needs a feature level.
+// table is part of the state machine: a change of a released row needs a feature level. These are
+// the reasons for its hearings:
 //
-// A caller who has not waited can still read the error of its Call later. A Request is awaited if
-// its reply has got the outcome. If the sender of a declined request is gone, a retry would act for
-// nobody. The sender of a subtask, message, timer or reply has committed, and counts on it. So only
-// a retry repairs such a task, whoever has watched it fail.
+//   - A caller who has not waited can still read the error of its Call later.
+//   - A Request is awaited if its reply has got the outcome. If the request has returned an error
+//     and its sender is gone, a retry would act for nobody.
+//   - The sender of a subtask, message, timer or reply has committed, and counts on that task. So
+//     only a retry repairs the task, whoever has watched it fail.
 var table = [...]row{
-	Client:     {name: "client", awaited: unconfirmed, alone: unheard},
-	Call:       {name: "call", awaited: hearings{Answer, Unconfirmed}, alone: unconfirmed},
-	Delayed:    {name: "delayed", awaited: unconfirmed, alone: unheard},
-	Schedule:   {name: "schedule", awaited: unconfirmed, alone: unheard},
-	Job:        {name: "job", awaited: unconfirmed, alone: unheard},
-	Subtask:    {name: "subtask", awaited: unheard, alone: unheard},
-	Message:    {name: "message", awaited: unheard, alone: unheard},
-	Timer:      {name: "timer", awaited: unheard, alone: unheard, keepsStart: true},
-	NamedTimer: {name: "timer", awaited: unheard, alone: unheard, keepsStart: true, bound: true},
-	Request:    {name: "request", awaited: hearings{Answer, Answer}, alone: hearings{Unconfirmed, Unheard}, keepsStart: true},
-	Reply:      {name: "reply", awaited: unheard, alone: unheard, bound: true, owed: true},
+	Client:     {name: "client", awaited: unconfirmed, notAwaited: unheard},
+	Call:       {name: "call", awaited: hearings{returned: Answer, other: Unconfirmed}, notAwaited: unconfirmed},
+	Delayed:    {name: "delayed", awaited: unconfirmed, notAwaited: unheard},
+	Schedule:   {name: "schedule", awaited: unconfirmed, notAwaited: unheard},
+	Job:        {name: "job", awaited: unconfirmed, notAwaited: unheard},
+	Subtask:    {name: "subtask", awaited: unheard, notAwaited: unheard},
+	Message:    {name: "message", awaited: unheard, notAwaited: unheard},
+	Timer:      {name: "timer", awaited: unheard, notAwaited: unheard, keepsStart: true},
+	NamedTimer: {name: "timer", awaited: unheard, notAwaited: unheard, keepsStart: true, bound: true},
+	Request:    {name: "request", awaited: hearings{returned: Answer, other: Answer}, notAwaited: hearings{returned: Unconfirmed, other: Unheard}, keepsStart: true},
+	Reply:      {name: "reply", awaited: unheard, notAwaited: unheard, bound: true, owed: true},
 }
 
 // Hearing returns who knows of a failure. awaited means that somebody has waited for the task.
 func (s Source) Hearing(f Failure, awaited bool) Hearing {
-	h := table[s].alone
+	h := table[s].notAwaited
 	if awaited {
 		h = table[s].awaited
 	}
@@ -69,7 +76,7 @@ func (s Source) Hearing(f Failure, awaited bool) Hearing {
 
 // NeedsHearing reports whether a failure is unheard unless farm learns that a client has waited.
 func (s Source) NeedsHearing() bool {
-	return table[s].alone == unheard && table[s].awaited == unconfirmed
+	return table[s].notAwaited == unheard && table[s].awaited == unconfirmed
 }
 
 // Answers reports whether a returned error is an ordinary result, for which no worker is to blame.

@@ -6,11 +6,12 @@ import (
 	"strings"
 )
 
-// limitByBatchSystems applies the CPUs of a job of PBS, LSF or Grid Engine. These systems state
-// memory only through control groups and ulimit. A job can span machines, so the part of this one
-// counts if the system lists it.
+// limitByBatchSystems reduces the CPUs to those that PBS, LSF or Grid Engine has allocated to the
+// batch job in which this process runs. These systems state memory only through control groups and
+// ulimit. A batch job can span machines, so the share of this machine counts if the system lists
+// it.
 func (m *Machine) limitByBatchSystems(root fs.FS, getenv func(string) string) {
-	limit := func(variable string) { m.limitCPUs(positive(getenv(variable)), variable) }
+	limit := func(variable string) { m.limitCPUs(parsePositive(getenv(variable)), variable) }
 	host := readFile(root, "proc/sys/kernel/hostname")
 
 	if getenv("PBS_JOBID") != "" { // scripts use the name NCPUS for their own purposes
@@ -18,9 +19,11 @@ func (m *Machine) limitByBatchSystems(root fs.FS, getenv func(string) string) {
 		limit("PBS_NUM_PPN") // Torque
 	}
 
+	// LSF
 	limit("LSB_DJOB_NUMPROC")
 	m.limitCPUs(slotsOn(host, strings.Fields(getenv("LSB_MCPU_HOSTS"))), "LSB_MCPU_HOSTS")
 
+	// Grid Engine
 	limit("NSLOTS")
 	if file := getenv("PE_HOSTFILE"); path.IsAbs(file) {
 		m.limitCPUs(slotsOn(host, hostFilePairs(readFile(root, path.Join(".", file)))), "PE_HOSTFILE")
@@ -41,7 +44,7 @@ func hostFilePairs(text string) (pairs []string) {
 func slotsOn(host string, pairs []string) (slots int64) {
 	for i := 0; i+1 < len(pairs); i += 2 {
 		if strings.EqualFold(withoutDomain(pairs[i]), withoutDomain(host)) {
-			slots += positive(pairs[i+1])
+			slots += parsePositive(pairs[i+1])
 		}
 	}
 	return slots

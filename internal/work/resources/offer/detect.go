@@ -32,7 +32,8 @@ func Detect() Machine { return detect(os.DirFS("/"), os.Getenv, runtime.NumCPU()
 // Enforced is Detect with only the limits that the system enforces: the machine, the control group
 // and ulimit. The limit of SetOwnMemory counts too. Tests replace Enforced to get a small machine.
 var Enforced = func() Machine {
-	return detect(os.DirFS("/"), func(string) string { return "" }, runtime.NumCPU()).Own()
+	noEnv := func(string) string { return "" } // hides the variables of batch systems
+	return detect(os.DirFS("/"), noEnv, runtime.NumCPU()).Own()
 }
 
 // OwnSource is the MemorySource of the limit of SetOwnMemory.
@@ -54,18 +55,18 @@ func (m Machine) Own() Machine {
 // limit that cannot be read does not apply.
 func detect(root fs.FS, getenv func(string) string, usable int) Machine {
 	m := Machine{CPUs: usable, CPUSource: "machine", MemorySource: "unknown"}
-	// The file has a line for each CPU of the machine.
-	if usable < strings.Count(readFile(root, "proc/stat"), "\ncpu") {
+	installed := strings.Count(readFile(root, "proc/stat"), "\ncpu") // the file has a line for each CPU
+	if usable < installed {
 		m.CPUSource = "affinity"
 	}
-	m.limitMemory(positive(fieldAfter(readFile(root, "proc/meminfo"), "MemTotal:"))*resources.KiB, "machine")
+	m.limitMemory(parsePositive(fieldAfter(readFile(root, "proc/meminfo"), "MemTotal:"))*resources.KiB, "machine")
 	m.limitCPUs(groupCPUs(root), "cgroup")
 	m.limitMemory(groupMemory(root), "cgroup")
 	m.limitBySlurm(getenv)
 	m.limitByBatchSystems(root, getenv)
 	limits := readFile(root, "proc/self/limits")
-	m.limitMemory(positive(fieldAfter(limits, "Max data size")), "ulimit -d")
-	if n := positive(fieldAfter(limits, "Max address space")); n > 0 {
+	m.limitMemory(parsePositive(fieldAfter(limits, "Max data size")), "ulimit -d")
+	if n := parsePositive(fieldAfter(limits, "Max address space")); n > 0 {
 		m.limitMemory(max(n-runtimeAddresses, resources.MiB), "ulimit -v")
 	}
 	return m
@@ -91,31 +92,32 @@ func (m *Machine) limitMemory(n int64, source string) {
 // limitBySlurm applies the allocation of a Slurm job, which many clusters do not enforce. Slurm
 // states memory in MiB, and 0 means all.
 func (m *Machine) limitBySlurm(getenv func(string) string) {
-	number := func(name string) int64 { return min(positive(getenv(name)), math.MaxInt32) }
+	// The cap keeps the products below from overflowing.
+	number := func(name string) int64 { return min(parsePositive(getenv(name)), math.MaxInt32) }
 	tasks := tasksOnNode(getenv)
-	own, source := int64(m.CPUs), m.CPUSource // the CPUs of this process, and the source of that number
+	processCPUs, source := int64(m.CPUs), m.CPUSource // the CPUs of this process, and the source of that number
 	if n := number("SLURM_CPUS_ON_NODE"); n > 0 {
-		own, source = max(n/tasks, 1), "SLURM_CPUS_ON_NODE"
+		processCPUs, source = max(n/tasks, 1), "SLURM_CPUS_ON_NODE"
 		m.limitCPUs(n, source)
 	}
 	if n := number("SLURM_CPUS_PER_TASK"); n > 0 {
-		own, source = n, "SLURM_CPUS_PER_TASK"
+		processCPUs, source = n, "SLURM_CPUS_PER_TASK"
 	}
-	m.limitCPUs(own, source)
+	m.limitCPUs(processCPUs, source)
 	m.limitMemory(number("SLURM_MEM_PER_NODE")*resources.MiB/tasks, "SLURM_MEM_PER_NODE")
-	m.limitMemory(min(number("SLURM_MEM_PER_CPU")*own, math.MaxInt32)*resources.MiB, "SLURM_MEM_PER_CPU")
+	m.limitMemory(min(number("SLURM_MEM_PER_CPU")*processCPUs, math.MaxInt32)*resources.MiB, "SLURM_MEM_PER_CPU")
 }
 
 // tasksOnNode returns the number of processes that srun has started on this machine, which share
-// its part of the allocation. It returns 1 outside of srun. The variable has a form such as
-// "2(x3),1".
+// its part of the allocation. It returns 1 outside of srun. SLURM_STEP_TASKS_PER_NODE has a form
+// such as "2(x3),1": three machines with two processes each, and then one with one.
 func tasksOnNode(getenv func(string) string) int64 {
-	node := positive(getenv("SLURM_NODEID")) // the position of this machine in the list, from 0
+	node := parsePositive(getenv("SLURM_NODEID")) // the position of this machine in the list, from 0
 	for group := range strings.SplitSeq(getenv("SLURM_STEP_TASKS_PER_NODE"), ",") {
 		tasks, repeats, _ := strings.Cut(strings.TrimSuffix(group, ")"), "(x")
-		node -= max(positive(repeats), 1)
+		node -= max(parsePositive(repeats), 1)
 		if node < 0 {
-			return max(positive(tasks), 1)
+			return max(parsePositive(tasks), 1)
 		}
 	}
 	return 1
@@ -136,8 +138,8 @@ func fieldAfter(text, label string) string {
 	return ""
 }
 
-// positive returns the number in a text, or 0 if the text is not a positive number.
-func positive(text string) int64 {
+// parsePositive returns the number in a text, or 0 if the text is not a positive number.
+func parsePositive(text string) int64 {
 	n, err := strconv.ParseInt(strings.TrimSpace(text), 10, 64)
 	if err != nil {
 		return 0

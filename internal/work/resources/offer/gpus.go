@@ -9,6 +9,9 @@ import (
 	"strings"
 )
 
+// This file decides which GPUs a worker may offer. A batch system such as Slurm names the GPUs that
+// it has allocated to a process in environment variables, and an offer must stay within them.
+
 // gpuResource is the counted resource whose units are devices.
 const gpuResource = "gpu"
 
@@ -26,7 +29,7 @@ type LookupEnv func(name string) (value string, ok bool)
 
 // deviceList is the value of one of the variables.
 type deviceList struct {
-	set     bool
+	isSet   bool
 	devices []string
 }
 
@@ -37,7 +40,7 @@ var deviceName = regexp.MustCompile(`^(\d+|(GPU|MIG)-.+)$`)
 // as -1 or NoDevFiles.
 func readDevices(env LookupEnv, variable string) deviceList {
 	value, set := env(variable)
-	list := deviceList{set: set}
+	list := deviceList{isSet: set}
 	for entry := range strings.SplitSeq(value, ",") {
 		entry = strings.TrimSpace(entry)
 		if !deviceName.MatchString(entry) {
@@ -48,18 +51,19 @@ func readDevices(env LookupEnv, variable string) deviceList {
 	return list
 }
 
-// has reports whether the list has all the devices.
-func (l deviceList) has(devices []string) bool {
+// containsAll reports whether the list has all the devices.
+func (l deviceList) containsAll(devices []string) bool {
 	return !slices.ContainsFunc(devices, func(d string) bool { return !slices.Contains(l.devices, d) })
 }
 
-// at treats the entries of inner as positions in l, and returns the devices there. It returns inner
-// itself if l is not set or has the same entries. It reports false if l lacks one of the positions.
-func (l deviceList) at(inner deviceList) (deviceList, bool) {
-	if !l.set || slices.Equal(l.devices, inner.devices) { // batch systems give all variables the same value
+// resolve treats the entries of inner as positions in l, and returns the devices there. It returns
+// inner itself if l is not set or has the same entries. It reports false if l lacks one of the
+// positions.
+func (l deviceList) resolve(inner deviceList) (deviceList, bool) {
+	if !l.isSet || slices.Equal(l.devices, inner.devices) { // batch systems give all variables the same value
 		return inner, true
 	}
-	chosen := deviceList{set: true}
+	chosen := deviceList{isSet: true}
 	for _, position := range inner.devices {
 		i, err := strconv.Atoi(position)
 		if err != nil || i >= len(l.devices) {
@@ -76,15 +80,16 @@ func (l deviceList) at(inner deviceList) (deviceList, bool) {
 func allocatedGPUs(env LookupEnv) (deviceList, bool) {
 	cuda, rocr, hip := readDevices(env, cudaDevices), readDevices(env, rocrDevices), readDevices(env, hipDevices)
 	switch {
-	case hip.set:
-		own, ok := rocr.at(hip)
-		return own, ok && (!cuda.set || slices.Equal(cuda.devices, hip.devices) || slices.Equal(cuda.devices, own.devices))
-	case !cuda.set:
+	case hip.isSet:
+		allocated, ok := rocr.resolve(hip)
+		cudaAgrees := !cuda.isSet || slices.Equal(cuda.devices, hip.devices) || slices.Equal(cuda.devices, allocated.devices)
+		return allocated, ok && cudaAgrees
+	case !cuda.isSet:
 		return rocr, true
-	case rocr.has(cuda.devices): // Slurm sets both for NVIDIA's devices too, and a user narrows only one
+	case rocr.containsAll(cuda.devices): // Slurm sets both for NVIDIA's devices too, and a user narrows only one
 		return cuda, true
 	}
-	return rocr.at(cuda)
+	return rocr.resolve(cuda)
 }
 
 // describeGPUs returns the variables that are set, such as `CUDA_VISIBLE_DEVICES="4,5"`.
@@ -102,10 +107,11 @@ func describeGPUs(env LookupEnv) string {
 // between commas. Only GPUs that the process may use are valid, and a count stands for the first of
 // these.
 func gpusOf(fields []string, env LookupEnv) ([]string, error) {
-	own, consistent := allocatedGPUs(env)
+	allocated, consistent := allocatedGPUs(env)
 	isCount := len(fields) == 1
-	// A single field that names the only allocated device, as from gpu=$CUDA_VISIBLE_DEVICES.
-	if consistent && isCount && slices.Equal(fields, own.devices) {
+	// A single field is no count if it names the only allocated device, as after
+	// gpu=$CUDA_VISIBLE_DEVICES.
+	if consistent && isCount && slices.Equal(fields, allocated.devices) {
 		return fields, nil
 	}
 	units, err := unitsOf(gpuResource, fields)
@@ -114,14 +120,14 @@ func gpusOf(fields []string, env LookupEnv) ([]string, error) {
 		return nil, err
 	case !consistent:
 		return nil, fmt.Errorf("the variables %s name different GPUs: unset those that are wrong", describeGPUs(env))
-	case !own.set:
+	case !allocated.isSet:
 		return units, nil
-	case isCount && len(units) > len(own.devices):
+	case isCount && len(units) > len(allocated.devices):
 		return nil, fmt.Errorf("gpu=%d is more than the %d that this process may use with %s: offer fewer, or allocate more",
-			len(units), len(own.devices), describeGPUs(env))
+			len(units), len(allocated.devices), describeGPUs(env))
 	case isCount:
-		return own.devices[:len(units)], nil
-	case !own.has(units):
+		return allocated.devices[:len(units)], nil
+	case !allocated.containsAll(units):
 		return nil, fmt.Errorf("gpu=%s has a device that this process may not use with %s: give a count, or list only devices of the allocation",
 			strings.Join(units, ","), describeGPUs(env))
 	}
@@ -131,11 +137,11 @@ func gpusOf(fields []string, env LookupEnv) ([]string, error) {
 // WithAllocatedGPUs returns the offer with the GPUs that the variables of a batch system name,
 // unless it has GPUs already.
 func (o Offer) WithAllocatedGPUs(env LookupEnv) Offer {
-	own, consistent := allocatedGPUs(env)
-	if !consistent || len(own.devices) == 0 {
+	allocated, consistent := allocatedGPUs(env)
+	if !consistent || len(allocated.devices) == 0 {
 		return o
 	}
-	units := map[string][]string{gpuResource: own.devices}
+	units := map[string][]string{gpuResource: allocated.devices}
 	maps.Copy(units, o.Units)
 	o.Units = units
 	return o

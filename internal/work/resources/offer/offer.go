@@ -41,11 +41,12 @@ func (o Offer) Check() error {
 	if err := o.Amounts().Check(); err != nil {
 		return err
 	}
+	invalidInUnit := func(r rune) bool { return r <= ' ' || r > '~' || r == ',' || r == '=' }
 	for _, name := range slices.Sorted(maps.Keys(o.Units)) {
 		seen := map[string]bool{}
 		for _, unit := range o.Units[name] {
 			switch {
-			case unit == "" || len(unit) > names.MaxBytes || strings.ContainsFunc(unit, func(r rune) bool { return r <= ' ' || r > '~' || r == ',' || r == '=' }):
+			case unit == "" || len(unit) > names.MaxBytes || strings.ContainsFunc(unit, invalidInUnit):
 				return fmt.Errorf("the unit %s of the resource %s is invalid: use 1 to %d visible ASCII characters other than ',' and '='", names.Quote(unit), name, names.MaxBytes)
 			case seen[unit]:
 				return fmt.Errorf("the resource %s has the unit %s twice", name, unit)
@@ -73,23 +74,25 @@ func (o Offer) String() string {
 // If variables such as CUDA_VISIBLE_DEVICES limit the GPUs of the process, gpu has only those
 // devices. The name of the only device is then a list also without a comma.
 func ParseUnits(texts []string, env LookupEnv) (map[string][]string, error) {
-	values, name := map[string][]string{}, ""
+	values := map[string][]string{} // the fields between commas, by resource
+	name := ""                      // of the resource that a field without "=" continues
 	for _, text := range texts {
 		for i, field := range strings.Split(text, ",") {
-			before, after, begins := strings.Cut(strings.TrimSpace(field), "=")
+			before, after, beginsResource := strings.Cut(strings.TrimSpace(field), "=")
 			switch {
-			case !begins && i == 0:
+			case !beginsResource && i == 0:
 				return nil, fmt.Errorf("the resource %s is invalid: use a count such as gpu=4, or a list such as gpu=0,2", names.Quote(text))
-			case !begins:
+			case !beginsResource:
 				values[name] = append(values[name], before)
 			case values[before] != nil:
 				return nil, fmt.Errorf("the resource %s occurs twice", names.Quote(before))
 			default:
-				name, values[before] = before, []string{after}
+				name = before
+				values[name] = []string{after}
 			}
 		}
 	}
-	all := map[string][]string{}
+	unitsByName := map[string][]string{}
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		var units []string
 		var err error
@@ -102,10 +105,10 @@ func ParseUnits(texts []string, env LookupEnv) (map[string][]string, error) {
 			return nil, err
 		}
 		if len(units) > 0 {
-			all[name] = units
+			unitsByName[name] = units
 		}
 	}
-	return all, Offer{Units: all}.Check()
+	return unitsByName, Offer{Units: unitsByName}.Check()
 }
 
 // unitsOf returns the units of a resource. fields are the parts of its value between commas.
@@ -147,10 +150,12 @@ func (m Machine) Complete(o Offer, slots int, reserve int64) (Offer, int) {
 	o.CPUs = cmp.Or(o.CPUs, min(m.CPUs, resources.MaxCPUs))
 	slots = cmp.Or(slots, o.CPUs)
 	if o.Memory == 0 {
-		left := min(max(m.Memory-reserve-m.Memory/reserveShare-int64(slots)*slotReserve, m.Memory/2), resources.MaxMemory)
-		step := int64(resources.MiB) // FormatSize shows the result exactly
+		reserved := reserve + m.Memory/reserveShare + int64(slots)*slotReserve
+		left := min(max(m.Memory-reserved, m.Memory/2), resources.MaxMemory)
+		// Round down to fewer than 10,000 of a binary unit, which FormatSize shows exactly.
+		step := int64(resources.MiB)
 		for left/step >= 10_000 {
-			step <<= 10
+			step *= 1024
 		}
 		o.Memory = left / step * step
 	}

@@ -11,9 +11,9 @@ import (
 func Threads() int64 { return threads(os.DirFS("/")) }
 
 func threads(root fs.FS) int64 {
-	limit := positive(fieldAfter(readFile(root, "proc/self/limits"), "Max processes"))
+	limit := parsePositive(fieldAfter(readFile(root, "proc/self/limits"), "Max processes"))
 	for _, dir := range groupFolders(root, "pids") {
-		limit = lower(limit, positive(readFile(root, path.Join(dir, "pids.max"))))
+		limit = lowerLimit(limit, parsePositive(readFile(root, path.Join(dir, "pids.max"))))
 	}
 	return limit
 }
