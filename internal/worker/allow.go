@@ -64,120 +64,155 @@ type Allowance struct {
 	OneAttempt bool
 }
 
-// allowance is a valid Allowance.
-type allowance struct {
-	kinds  []kinds.Name
-	grants sandbox.Grants
-	hidden []string
-	root   string // see sandbox.WorkRoot
+// parsedAllowance is a valid Allowance.
+type parsedAllowance struct {
+	kinds    []kinds.Name
+	grants   sandbox.Grants
+	hidden   []string
+	workRoot string // see sandbox.WorkRoot
 
-	plain   *runner.Plain // nil if the work runs in the sandbox
-	missing error         // why the system has no sandbox; nil unless that is the reason for plain
+	plain      *runner.Plain // whose work runs without the sandbox; nil if all work runs in it
+	sandboxErr error         // why the system has no sandbox; nil unless that is the reason to run without
 }
 
 // Check returns an error if the allowance is invalid, or if this system lacks a mechanism for one
 // of its kinds. secured reports whether the farm demands tokens.
 func (a Allowance) Check(secured bool) error {
-	c, err := a.parse()
+	parsed, err := a.parse()
 	if err != nil || secured {
 		return err
 	}
-	return c.checkOpen()
+	return parsed.checkOpenFarm()
 }
 
-func (a Allowance) parse() (c allowance, err error) {
-	if c.kinds, err = kinds.ParseAllowed(a.Kinds); err != nil {
-		return c, err
+func (a Allowance) parse() (parsed parsedAllowance, err error) {
+	if parsed.kinds, err = kinds.ParseAllowed(a.Kinds); err != nil {
+		return parsed, err
 	}
-	if c.grants, err = sandbox.ParseGrants(a.Grants); err != nil {
-		return c, err
+	if parsed.grants, err = sandbox.ParseGrants(a.Grants); err != nil {
+		return parsed, err
 	}
 	if err := command.CheckPassed(a.PassEnv); err != nil {
-		return c, err
+		return parsed, err
 	}
 	switch {
 	case a.CacheBytes < 0 || a.FolderBytes < 0:
-		return c, fmt.Errorf("the sizes of the cache and of folders must not be negative: %d, %d", a.CacheBytes, a.FolderBytes)
-	case len(c.kinds) == 0 && len(c.grants) > 0:
-		return c, errors.New("only programs and commands can use grants: add --allow programs")
-	case len(c.kinds) == 0 && a.NoSandbox:
-		return c, errors.New("--no-sandbox applies only to programs and commands: add --allow programs or --allow commands")
-	case len(c.kinds) == 0:
-		return c, nil
+		return parsed, fmt.Errorf("the sizes of the cache and of folders must not be negative: %d, %d", a.CacheBytes, a.FolderBytes)
+	case len(parsed.kinds) == 0 && len(parsed.grants) > 0:
+		return parsed, errors.New("only programs and commands can use grants: add --allow programs")
+	case len(parsed.kinds) == 0 && a.NoSandbox:
+		return parsed, errors.New("--no-sandbox applies only to programs and commands: add --allow programs or --allow commands")
+	case len(parsed.kinds) == 0:
+		return parsed, nil
 	}
-	if err := c.chooseSandbox(a); err != nil {
-		return c, err
+	if err := parsed.chooseSandbox(a); err != nil {
+		return parsed, err
 	}
-	if err := c.grants.CheckNesting(); err != nil && slices.Contains(c.kinds, kinds.Command) {
-		return c, err
+	// The sandbox of commands cannot keep a folder read-only inside a writable folder.
+	if err := parsed.grants.CheckNesting(); err != nil && slices.Contains(parsed.kinds, kinds.Command) {
+		return parsed, err
 	}
-	c.root, c.hidden = sandbox.WorkRoot(a.WorkDir), credential.Places()
-	for _, path := range slices.Concat(a.Secrets, a.Hidden) {
-		if abs, err := filepath.Abs(path); path != "" && err == nil {
-			c.hidden = append(c.hidden, abs)
-		}
-	}
-	// Programs reach only their grants, so the usual folder is created only for commands.
-	usual := sandbox.WorkRoot("")
-	if usual != c.root && (!slices.Contains(c.kinds, kinds.Command) || sandbox.MakeWorkRoot(usual) == nil) {
-		c.hidden = append(c.hidden, usual) // other workers use it
-	}
-	c.hidden = slices.DeleteFunc(c.hidden, func(path string) bool { // a token can come from a pipe or a terminal
-		st, err := os.Stat(path)
-		return err == nil && !st.IsDir() && !st.Mode().IsRegular()
-	})
-	return c, c.grants.CheckApart(append([]string{c.root}, c.hidden...))
+	parsed.workRoot = sandbox.WorkRoot(a.WorkDir)
+	parsed.hidden = a.hiddenPaths(parsed.workRoot, slices.Contains(parsed.kinds, kinds.Command))
+	return parsed, parsed.grants.CheckApart(append([]string{parsed.workRoot}, parsed.hidden...))
 }
 
-// conceals reports whether the operator hides more than farm's own files.
-func (a Allowance) conceals() bool {
+// hiddenPaths returns the files and folders that no task may reach.
+func (a Allowance) hiddenPaths(workRoot string, allowsCommands bool) []string {
+	hidden := credential.Places()
+	for _, path := range slices.Concat(a.Secrets, a.Hidden) {
+		if abs, err := filepath.Abs(path); path != "" && err == nil {
+			hidden = append(hidden, abs)
+		}
+	}
+	// Other workers use the default root. For commands it is created now, so that the sandbox can
+	// hide it. Programs reach only their grants anyway.
+	if defaultRoot := sandbox.WorkRoot(""); defaultRoot != workRoot {
+		if !allowsCommands || sandbox.MakeWorkRoot(defaultRoot) == nil {
+			hidden = append(hidden, defaultRoot)
+		}
+	}
+	// A token can come from a pipe or a terminal, which is no file to hide.
+	return slices.DeleteFunc(hidden, func(path string) bool {
+		info, err := os.Stat(path)
+		return err == nil && !info.IsDir() && !info.Mode().IsRegular()
+	})
+}
+
+// hidesUserPaths reports whether the operator hides more than farm's own files.
+func (a Allowance) hidesUserPaths() bool {
 	return slices.ContainsFunc(a.Hidden, func(path string) bool { return !slices.Contains(a.Secrets, path) })
 }
 
-// addAllowed gives the agent the executors of the allowed kinds.
-func (w *Worker) addAllowed(cfg Setup, allowed allowance, log *slog.Logger) error {
+// addAllowedExecutors gives the agent the executors of the allowed kinds.
+func (w *Worker) addAllowedExecutors(cfg Setup, allowed parsedAllowance, log *slog.Logger) error {
 	if len(allowed.kinds) == 0 {
 		return nil
 	}
-	if err := sandbox.MakeWorkRoot(allowed.root); err != nil {
+	if err := sandbox.MakeWorkRoot(allowed.workRoot); err != nil {
 		return err
 	}
-	dirConfig := workdir.Config{CacheBytes: cfg.Allow.CacheBytes, FolderBytes: cfg.Allow.FolderBytes, Slots: cfg.Slots, Log: log, Download: w.agent.Download,
-		DownloadAll: w.agent.DownloadAll}
-	dirConfig.MakeParent = func() error { return sandbox.MakeWorkRoot(allowed.root) }
-	// The worker takes the first directory that is free, and with it the cache and the remains of
-	// an earlier one.
-	for n, err := 1, workdir.ErrInUse; err != nil; n++ {
-		dirConfig.Path = filepath.Join(allowed.root, strconv.Itoa(n))
-		if w.dir, err = workdir.Open(dirConfig); err != nil && !errors.Is(err, workdir.ErrInUse) {
+	dirConfig := workdir.Config{
+		CacheBytes: cfg.Allow.CacheBytes, FolderBytes: cfg.Allow.FolderBytes, Slots: cfg.Slots, Log: log,
+		Download: w.agent.Download, DownloadAll: w.agent.DownloadAll,
+		MakeParent: func() error { return sandbox.MakeWorkRoot(allowed.workRoot) },
+	}
+	// The worker takes the first numbered directory that is free, and with it the cache and the
+	// remains of an earlier worker.
+	for n := 1; ; n++ {
+		dirConfig.Path = filepath.Join(allowed.workRoot, strconv.Itoa(n))
+		var err error
+		if w.dir, err = workdir.Open(dirConfig); err == nil {
+			break
+		}
+		if !errors.Is(err, workdir.ErrInUse) {
 			return err
 		}
 	}
 	log.Info("this worker runs more than cells", "allow", cfg.Allow.Kinds, "grants", cfg.Allow.Grants, "folder", dirConfig.Path)
-	allowed.warnOfPlain(log)
-	l := cfg.Limits
+	allowed.warnIfUnsandboxed(log)
 	if slices.Contains(allowed.kinds, kinds.Program) {
-		w.agent.Add(program.New(w.cells.Shared, program.Config{Slots: cfg.Slots, Dir: w.dir, Grants: allowed.grants, CheckSource: w.cells.checkSource, Plain: allowed.plain,
-			FileBytes: cmp.Or(cfg.Allow.FolderBytes, workdir.DefaultFolderBytes), Namespaces: forMethods{w.cells},
-			Limits: program.Limits{MemoryBytes: l.MemoryBytes, StackBytes: l.StackBytes, RecycleBytes: l.RecycleBytes, Timeout: l.Timeout, StartTimeout: l.StartTimeout,
-				ValueBytes: l.ValueBytes, DeltaBytes: l.DeltaBytes, CacheBytes: l.CacheBytes, OverheadBytes: cmp.Or(cfg.Memory, resources.MaxMemory)}}))
+		w.addProgramExecutor(cfg, allowed)
 	}
 	if slices.Contains(allowed.kinds, kinds.Command) {
-		w.commands = sandbox.NewCommands(sandbox.CommandRules{Hidden: allowed.hidden, Work: []string{allowed.root}, Plain: allowed.plain != nil,
-			Conceal: cfg.Allow.conceals(), Grants: allowed.grants})
-		owner := allowed.hereOwner(cfg.Allow)
-		if owner != nil {
-			w.ownCommands = sandbox.NewCommands(sandbox.CommandRules{Plain: true})
-		}
-		w.agent.Add(command.New(w.cells.Shared, command.Config{Worker: cfg.ID, GPUs: cfg.offer().Units["gpu"], Dir: w.dir,
-			SlurmJob: cfg.Allow.SlurmJob, Whole: cfg.Allow.OneAttempt,
-			Passed: cfg.Allow.PassEnv, Grants: allowed.grants, Commands: w.commands, Plain: allowed.plain, OwnCommands: w.ownCommands, Owner: owner}))
+		w.addCommandExecutor(cfg, allowed)
 	}
 	return nil
 }
 
-// closeAllowed releases what addAllowed has opened.
-func (w *Worker) closeAllowed() {
+func (w *Worker) addProgramExecutor(cfg Setup, allowed parsedAllowance) {
+	l := cfg.Limits
+	w.agent.Add(program.New(w.cells.Shared, program.Config{
+		Slots: cfg.Slots, Dir: w.dir, Grants: allowed.grants, Plain: allowed.plain,
+		CheckSource: w.cells.checkSource, Namespaces: forMethods{w.cells},
+		FileBytes: cmp.Or(cfg.Allow.FolderBytes, workdir.DefaultFolderBytes),
+		Limits: program.Limits{
+			MemoryBytes: l.MemoryBytes, StackBytes: l.StackBytes, RecycleBytes: l.RecycleBytes,
+			Timeout: l.Timeout, StartTimeout: l.StartTimeout,
+			ValueBytes: l.ValueBytes, DeltaBytes: l.DeltaBytes, CacheBytes: l.CacheBytes,
+			OverheadBytes: cmp.Or(cfg.Memory, resources.MaxMemory),
+		},
+	}))
+}
+
+func (w *Worker) addCommandExecutor(cfg Setup, allowed parsedAllowance) {
+	w.commands = sandbox.NewCommands(sandbox.CommandRules{
+		Hidden: allowed.hidden, Work: []string{allowed.workRoot}, Grants: allowed.grants,
+		Plain: allowed.plain != nil, Conceal: cfg.Allow.hidesUserPaths(),
+	})
+	owner := allowed.hereOwner(cfg.Allow)
+	if owner != nil {
+		w.ownCommands = sandbox.NewCommands(sandbox.CommandRules{Plain: true})
+	}
+	w.agent.Add(command.New(w.cells.Shared, command.Config{
+		Worker: cfg.ID, GPUs: cfg.offer().Units["gpu"], Dir: w.dir, Passed: cfg.Allow.PassEnv,
+		SlurmJob: cfg.Allow.SlurmJob, Whole: cfg.Allow.OneAttempt, Grants: allowed.grants,
+		Commands: w.commands, Plain: allowed.plain, OwnCommands: w.ownCommands, Owner: owner,
+	}))
+}
+
+// closeAllowedExecutors releases what addAllowedExecutors has opened.
+func (w *Worker) closeAllowedExecutors() {
 	if w.commands != nil {
 		w.commands.Close()
 	}

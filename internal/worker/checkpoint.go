@@ -8,8 +8,9 @@ import (
 	"farm/internal/base/wire"
 )
 
-// While it runs a request, a child can save or load one checkpoint at a time. subprocess.Relay
-// describes the frames.
+// A checkpoint is data that a task saves, so that its next attempt can continue from there. This
+// file is the child's side. While it runs a request, a child can save or load one checkpoint at a
+// time. subprocess.Relay describes the frames.
 
 // checkpointCalls has the child's state for its calls to save or load a checkpoint.
 type checkpointCalls struct {
@@ -20,8 +21,8 @@ type checkpointCalls struct {
 // checkpoint saves data, or loads the checkpoint if data is empty. ctx must be the context of the
 // running request.
 func (c *connection) checkpoint(ctx context.Context, input int, data []byte) ([]byte, error) {
-	c.calls.mu.Lock()
-	defer c.calls.mu.Unlock()
+	c.checkpoints.mu.Lock()
+	defer c.checkpoints.mu.Unlock()
 	if err := c.sendCheckpoint(ctx, input, data); err != nil {
 		return nil, err
 	}
@@ -29,11 +30,11 @@ func (c *connection) checkpoint(ctx context.Context, input int, data []byte) ([]
 	select {
 	case <-ctx.Done():
 		return nil, ctx.Err()
-	case body := <-c.calls.replies:
+	case body := <-c.checkpoints.replies:
 		r := wire.NewReader(body)
-		message, loaded := r.String(), r.Bytes()
-		if message != "" {
-			return nil, errors.New(message)
+		errorText, loaded := r.String(), r.Bytes()
+		if errorText != "" {
+			return nil, errors.New(errorText)
 		}
 		return loaded, r.Done()
 	}
@@ -47,11 +48,11 @@ func (c *connection) sendCheckpoint(ctx context.Context, input int, data []byte)
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	c.calls.dropReply()
+	c.checkpoints.dropReply()
 	return c.sendLocked(frameCheckpoint, func(b []byte) []byte { return wire.AppendBytes(wire.AppendUint(b, uint64(input)), data) })
 }
 
-// dropReply drops the reply to a call that has ended with an earlier request.
+// dropReply drops an unread reply, whose caller gave up when an earlier request ended.
 func (c *checkpointCalls) dropReply() {
 	select {
 	case <-c.replies:

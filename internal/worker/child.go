@@ -28,7 +28,8 @@ import (
 	"farm/internal/worker/internal/subprocess"
 )
 
-// This file contains the child's side of the protocol.
+// This file is the main program of a child process, and its side of the protocol (protocol.go).
+// Child confines the process, answerRequests is its loop, and a connection has its two pipes.
 
 const (
 	childEnv = "FARM_CONTEXT_CHILD" // marks a child process; its value contains childLimits
@@ -98,88 +99,110 @@ func limitRuntime(memory int64, stack int) {
 
 // runChild confines this process and answers requests until the worker ends. It returns the
 // exit status of the process.
-func runChild(start func(host) engine) int {
-	l := parseChildEnv(os.Getenv(childEnv))
+func runChild(newEngine func(host) engine) int {
+	limits := parseChildEnv(os.Getenv(childEnv))
 	_ = os.Unsetenv(childEnv)
 	if err := zones.Adopt(); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return exitProtocol
 	}
 	signal.Ignore(syscall.SIGHUP, syscall.SIGINT, syscall.SIGTERM) // systemd and Slurm can signal all processes of a worker
-	limitRuntime(l.memory, l.stack)
+	limitRuntime(limits.memory, limits.stack)
 	syscall.CloseOnExec(requestFD)
 	syscall.CloseOnExec(responseFD)
 	// Self returns the measures that the system has denied.
-	return answerRequests(start, l, confine.Self(l.memory, l.ceiling))
+	return answerRequests(newEngine, limits, confine.Self(limits.memory, limits.ceiling))
 }
 
 // answerRequests reports the denied confinement measures to the worker, and then answers
 // its requests.
-func answerRequests(start func(host) engine, l childLimits, denied []string) int {
-	c := &connection{out: quietpipe.NewWriter(responseFD), nextFrames: make(chan incoming), calls: checkpointCalls{replies: make(chan []byte, 1)}}
-	c.heapGoals = make(chan int64, 1)
-	gauge := gcpace.NewGauge(c.announce)
-	c.in = bufio.NewReaderSize(quietpipe.NewReader(requestFD), frame.ReadAhead)
+func answerRequests(newEngine func(host) engine, limits childLimits, denied []string) int {
+	conn := &connection{
+		in:          bufio.NewReaderSize(quietpipe.NewReader(requestFD), frame.ReadAhead),
+		out:         quietpipe.NewWriter(responseFD),
+		nextFrames:  make(chan incomingFrame),
+		heapGoals:   make(chan int64, 1),
+		checkpoints: checkpointCalls{replies: make(chan []byte, 1)},
+	}
+	gauge := gcpace.NewGauge(conn.announcePhase)
 	// After the response of stuck, the worker kills this process. If sending fails, the worker has
 	// ended.
-	stuck := func(resp *response) { _ = c.send(frameResponse, resp.append) }
-	e := start(host{stdout: os.Stdout, stderr: os.Stderr, progress: c.progress, nextInput: c.nextInput, nextDirectMessage: c.nextDirectMessage, stuck: stuck, limits: l, checkpoint: c.checkpoint, gauge: gauge})
-	gauge.Zero()
-	usualProcessors, cpus := runtime.GOMAXPROCS(0), 0
-	if err := c.send(frameReady, func(b []byte) []byte { return frame.AppendStrings(b, denied) }); err != nil {
+	stuck := func(resp *response) { _ = conn.send(frameResponse, resp.append) }
+	eng := newEngine(host{
+		stdout: os.Stdout, stderr: os.Stderr, limits: limits, gauge: gauge, stuck: stuck,
+		progress: conn.progress, checkpoint: conn.checkpoint,
+		nextInput: conn.nextInput, nextDirectMessage: conn.nextDirectMessage,
+	})
+	gauge.Zero() // the engine's own memory counts for no task
+	usualProcessors := runtime.GOMAXPROCS(0)
+	cpus := 0 // that the last task has asked for
+	if err := conn.send(frameReady, func(b []byte) []byte { return frame.AppendStrings(b, denied) }); err != nil {
 		return exitOrphan
 	}
-	var places round.Pipe
+	var placePipe round.Pipe
 	for {
-		f := c.nextFrame()
-		switch {
-		case f.err != nil:
-			return exitStatus(f.err)
-		case f.t == frameCancel || f.t == frameCheckpointReply:
-			continue // the frame arrived after the response
-		case f.t == frameItem:
-			if err := c.readLargeItem(f.body); err != nil {
-				return exitStatus(err)
-			}
-			continue
-		case f.t != frameRequest:
-			return exitProtocol
+		req, status := conn.nextRequest()
+		if req == nil {
+			return status
 		}
-		req, err := readRequest(f.body)
-		if err != nil {
-			return exitProtocol
-		}
-		for key, item := range c.large {
-			req.delta.Put = putItem(req.delta.Put, key, item)
-		}
-		c.large = nil
-		req.place = places.Pass(req.place) // fills in a group that the worker has left out
+		req.place = placePipe.Pass(req.place) // fills in a group that the worker has left out
 		if req.allotment.cpus != cpus {
 			cpus = req.allotment.cpus
 			req.allotment.useProcessors(usualProcessors)
 		}
 		ctx, cancel := context.WithCancel(context.Background())
-		c.lastInput = time.Now()
-		c.requestStarted(cancel)
-		gauge.Begin(cmp.Or(req.allotment.memory, l.memory), req.stored)
+		conn.lastInput = time.Now()
+		conn.requestStarted(cancel)
+		gauge.Begin(cmp.Or(req.allotment.memory, limits.memory), req.storedBytes)
 		gauge.Limit(req.heapGoal)
-		resp := runRequest(ctx, e, req)
-		c.requestEnded()
+		resp := runRequest(ctx, eng, req)
+		conn.requestEnded()
 		cancel()
 		if req.mustCollect {
 			gauge.Collect()
 		}
 		resp.allocated = gauge.End()
-		resp.held = gauge.Held()
+		resp.heldBytes = gauge.Held()
 		// Loading or encoding a working copy leaves garbage. The child frees it after the response,
 		// so that the worker does not wait.
-		hasLoadedWorkingCopy := resp.keeps && len(req.delta.Put) > 0
-		tidies := hasLoadedWorkingCopy || req.kind == encodeWorkingCopy
-		if err := c.respond(resp); err != nil {
+		hasLoadedWorkingCopy := resp.keepsChanges && len(req.delta.Put) > 0
+		leavesGarbage := hasLoadedWorkingCopy || req.kind == encodeWorkingCopy
+		if err := conn.respond(resp); err != nil {
 			return exitOrphan
 		}
-		if tidies {
+		if leavesGarbage {
 			gauge.Tidy()
+		}
+	}
+}
+
+// nextRequest reads the next request, with the large items that precede it. If the child must end,
+// it returns nil and the exit status.
+func (c *connection) nextRequest() (req *request, status int) {
+	for {
+		next := c.nextFrame()
+		if next.err != nil {
+			return nil, exitStatus(next.err)
+		}
+		switch next.frameType {
+		case frameCancel, frameCheckpointReply:
+			continue // the frame arrived after the response
+		case frameItem:
+			if err := c.readLargeItem(next.body); err != nil {
+				return nil, exitStatus(err)
+			}
+		case frameRequest:
+			req, err := readRequest(next.body)
+			if err != nil {
+				return nil, exitProtocol
+			}
+			for key, item := range c.largeItems {
+				req.delta.Put = putItem(req.delta.Put, key, item)
+			}
+			c.largeItems = nil
+			return req, 0
+		default:
+			return nil, exitProtocol
 		}
 	}
 }
@@ -196,7 +219,7 @@ func exitStatus(err error) int {
 type childLimits struct {
 	memory       int64
 	stack        int
-	value, delta int64 // 0 means the default of package namespace
+	value, delta int64 // as Limits.ValueBytes and DeltaBytes; 0 means the default of package namespace
 	ceiling      int64 // the worker can raise memory up to this
 }
 
@@ -204,19 +227,22 @@ type childLimits struct {
 // the default.
 func parseChildEnv(s string) (l childLimits) {
 	fields := strings.Split(s, ",")
-	number := func(i int, other int64) int64 {
+	number := func(i int, fallback int64) int64 {
 		if i < len(fields) {
 			if n, err := strconv.ParseInt(fields[i], 10, 64); err == nil && n > 0 {
 				return n
 			}
 		}
-		return other
+		return fallback
 	}
-	return childLimits{number(0, DefaultMemoryBytes), int(number(1, DefaultStackBytes)), number(2, 0), number(3, 0), number(4, 0)}
+	return childLimits{
+		memory: number(0, DefaultMemoryBytes), stack: int(number(1, DefaultStackBytes)),
+		value: number(2, 0), delta: number(3, 0), ceiling: number(4, 0),
+	}
 }
 
 // runRequest runs a request. If the engine panics, the worker replaces this child.
-func runRequest(ctx context.Context, e engine, req *request) (resp *response) {
+func runRequest(ctx context.Context, eng engine, req *request) (resp *response) {
 	defer func() {
 		if r := recover(); r != nil {
 			resp = brokenChild(fmt.Errorf("the engine panicked: %v\n%s", r, debug.Stack()))
@@ -225,14 +251,14 @@ func runRequest(ctx context.Context, e engine, req *request) (resp *response) {
 	var err error
 	switch req.mode {
 	case loadAll:
-		err = e.restore(req.items)
+		err = eng.restore(req.items)
 	case loadDelta:
-		err = e.update(req.delta)
+		err = eng.update(req.delta)
 	}
 	if err != nil {
 		return brokenChild(fmt.Errorf("cannot load the namespace: %w", err))
 	}
-	return e.run(ctx, req)
+	return eng.run(ctx, req)
 }
 
 // brokenChild returns the response for an error after which the child must not be used
@@ -247,38 +273,38 @@ type connection struct {
 	in  *bufio.Reader     // requests; only one goroutine reads at a time
 	out *quietpipe.Writer // responses and progress
 
-	large     map[string][]byte // items of the next request
-	heapGoals chan int64        // gets the content of each frameHeapGoal
+	largeItems map[string][]byte // items of the next request
+	heapGoals  chan int64        // gets the content of each frameHeapGoal
 
 	lastInput time.Time // time of the request, or of the last frameNextInput
 
-	mu       sync.Mutex // guards cancel, watching and hasTimer
-	cancel   context.CancelFunc
-	watching bool
-	hasTimer bool
+	mu       sync.Mutex         // guards cancel, watching and hasTimer
+	cancel   context.CancelFunc // cancels the running request; nil between requests
+	watching bool               // watch reads, so nextFrame must not
+	hasTimer bool               // a timer will call watch
 
-	nextFrames chan incoming // contains the next request, if watch has read it
-	calls      checkpointCalls
+	nextFrames  chan incomingFrame // passes on a frame of the next request, if watch has read it
+	checkpoints checkpointCalls
 
 	sendMu       sync.Mutex // guards buf and lastProgress, and the order of frames
 	buf          []byte
 	lastProgress time.Time // time of the last report of progress
 }
 
-// incoming is a frame, or the error of reading it.
-type incoming struct {
-	t    byte
-	body []byte
-	err  error
+// incomingFrame is a frame, or the error of reading it.
+type incomingFrame struct {
+	frameType byte
+	body      []byte
+	err       error
 }
 
-func (c *connection) read() incoming {
-	t, body, err := frame.ReadTrusted(c.in, nil)
-	return incoming{t, body, err}
+func (c *connection) read() incomingFrame {
+	frameType, body, err := frame.ReadTrusted(c.in, nil)
+	return incomingFrame{frameType: frameType, body: body, err: err}
 }
 
 // nextFrame returns the next frame while no request runs.
-func (c *connection) nextFrame() incoming {
+func (c *connection) nextFrame() incomingFrame {
 	c.mu.Lock()
 	watching := c.watching
 	c.mu.Unlock()
@@ -300,11 +326,11 @@ func (c *connection) requestStarted(cancel context.CancelFunc) {
 	c.cancel = cancel
 	if !c.hasTimer {
 		c.hasTimer = true
-		time.AfterFunc(watchDelay, c.endTimer)
+		time.AfterFunc(watchDelay, c.onWatchTimer)
 	}
 }
 
-func (c *connection) endTimer() {
+func (c *connection) onWatchTimer() {
 	c.mu.Lock()
 	c.hasTimer = false
 	c.mu.Unlock()
@@ -317,9 +343,9 @@ func (c *connection) requestEnded() {
 	c.cancel = nil
 }
 
-// watch reads frames while a request runs, cancels the request on demand, and receives checkpoints.
-// It passes any other frame to nextFrame, and then returns. If the worker has ended, it ends this
-// process.
+// watch reads frames while a request runs, cancels the request on demand, and receives checkpoints
+// and heap goals. It passes any other frame to nextFrame, and then returns. If the worker has
+// ended, it ends this process.
 func (c *connection) watch() {
 	c.mu.Lock()
 	if c.cancel == nil || c.watching {
@@ -333,34 +359,32 @@ func (c *connection) watch() {
 		if f.err != nil {
 			os.Exit(exitStatus(f.err))
 		}
-		if f.t == frameCheckpointReply {
-			c.calls.putReply(f.body)
-			continue
-		}
-		if f.t == frameHeapGoal {
+		switch f.frameType {
+		case frameCheckpointReply:
+			c.checkpoints.putReply(f.body)
+		case frameHeapGoal:
 			c.heapGoals <- wire.NewReader(f.body).Int()
-			continue
-		}
-		if f.t != frameCancel {
+		case frameCancel:
+			c.mu.Lock()
+			if c.cancel != nil {
+				c.cancel()
+			}
+			c.mu.Unlock()
+		default:
 			c.nextFrames <- f
 			return
 		}
-		c.mu.Lock()
-		if c.cancel != nil {
-			c.cancel()
-		}
-		c.mu.Unlock()
 	}
 }
 
-func (c *connection) send(t byte, body func([]byte) []byte) error {
+func (c *connection) send(frameType byte, appendBody func([]byte) []byte) error {
 	c.sendMu.Lock()
 	defer c.sendMu.Unlock()
-	return c.sendLocked(t, body)
+	return c.sendLocked(frameType, appendBody)
 }
 
-func (c *connection) sendLocked(t byte, body func([]byte) []byte) error {
-	b, err := frame.End(body(frame.Start(c.buf[:0], t)))
+func (c *connection) sendLocked(frameType byte, appendBody func([]byte) []byte) error {
+	b, err := frame.End(appendBody(frame.Start(c.buf[:0], frameType)))
 	if err != nil {
 		return err
 	}

@@ -42,51 +42,51 @@ func (p crashableParts) Put(ctx context.Context, worker string, chunks []chunk.C
 	return nil
 }
 
-// maxPlainDelta is the maximum size of an attempt's changes on a worker without Parts, in
+// maxDeltaWithoutParts is the maximum size of an attempt's changes on a worker without Parts, in
 // bytes.
-const maxPlainDelta = 1 << 20
+const maxDeltaWithoutParts = 1 << 20
 
 // fetchInputs fetches the large results that an attempt needs: the inputs of a fold or message, and
 // the results of the tasks on which a cell depends. If the attempt ends first, ready is
 // false and res is its result.
 func (e *cellExecutor) fetchInputs(p *process, cr *childRequest) (res result, ready bool) {
-	in := cr.attempt.Assign
-	if len(in.Feeds) > 0 { // a task in a pipeline
+	assign := cr.attempt.Assign
+	if len(assign.Feeds) > 0 { // a task in a pipeline
 		if res, ok := e.fetchProducts(p, cr); !ok {
 			return res, false
 		}
 	}
-	arguments := in.GetAttached().GetInput()
-	if arguments == nil && in.LargeResult == nil && len(in.After) == 0 {
+	arguments := assign.GetAttached().GetInput()
+	if arguments == nil && assign.LargeResult == nil && len(assign.After) == 0 {
 		return res, true
 	}
 	ctx, cancel := context.WithTimeout(e.runContext, cr.timeout)
 	defer cancel()
-	if arguments != nil {
-		w := &api.Work{}
-		if res, ok := e.fetch(ctx, p, in.Task, arguments, w); !ok {
+	if arguments != nil { // of a message
+		work := &api.Work{}
+		if res, ok := e.fetch(ctx, p, assign.Task, arguments, work); !ok {
 			return res, false
 		}
-		cr.request.inputs, cr.request.encoded = w.Inputs, w.Encoded
+		cr.request.inputs, cr.request.encoded = work.Inputs, work.Encoded
 	}
-	if in.LargeResult != nil {
-		o := &api.Outcome{}
-		if res, ok := e.fetch(ctx, p, in.Task, in.LargeResult, o); !ok {
+	if assign.LargeResult != nil { // the inputs of a fold
+		fetched := &api.Outcome{}
+		if res, ok := e.fetch(ctx, p, assign.Task, assign.LargeResult, fetched); !ok {
 			return res, false
 		}
-		a := &api.Assign{} // only collects the result of FoldInputs
-		transfer.FoldInputs(a, o, cr.attempt.Work.GetFoldPart())
-		cr.request.inputs, cr.request.encoded, cr.request.inputType = a.Results, a.Encoded, a.ResultType
+		foldInputs := &api.Assign{} // only collects the result of FoldInputs
+		transfer.FoldInputs(foldInputs, fetched, cr.attempt.Work.GetFoldPart())
+		cr.request.inputs, cr.request.encoded, cr.request.inputType = foldInputs.Results, foldInputs.Encoded, foldInputs.ResultType
 	}
-	for _, d := range in.After {
-		if d.LargeResult == nil {
+	for _, dependency := range assign.After {
+		if dependency.LargeResult == nil {
 			continue
 		}
-		o := &api.Outcome{}
-		if res, ok := e.fetch(ctx, p, in.Task, d.LargeResult, o); !ok {
+		fetched := &api.Outcome{}
+		if res, ok := e.fetch(ctx, p, assign.Task, dependency.LargeResult, fetched); !ok {
 			return res, false
 		}
-		cr.request.results = putItem(cr.request.results, d.Task, o.Value)
+		cr.request.results = putItem(cr.request.results, dependency.Task, fetched.Value)
 	}
 	return res, true
 }
@@ -94,25 +94,30 @@ func (e *cellExecutor) fetchInputs(p *process, cr *childRequest) (res result, re
 // fetchProducts is fetchInputs for a task in a pipeline, whose inputs are the results of earlier
 // jobs.
 func (e *cellExecutor) fetchProducts(p *process, cr *childRequest) (res result, ready bool) {
-	a, req := cr.attempt, cr.request
-	list, err := e.Agent.ReadArguments(cr.wanted, a.Attempt, agent.Wanted{Results: true})
+	attempt, req := cr.attempt, cr.request
+	products, err := e.Agent.ReadArguments(cr.productsCtx, attempt.Attempt, agent.Wanted{Results: true})
 	if err == nil {
-		req.inputs, req.stage, req.fit, a.Refused = list.Inputs, &list.Stage, false, list.Refused
+		req.inputs, req.stage = products.Inputs, &products.Stage
+		req.fitInputs = false
+		attempt.Refused = products.Refused
 		return res, true
 	}
 	if reason := p.link.End(); reason != subprocess.NotInterrupted {
 		return result{interruption: reason}, false
 	}
 	if headroom.IsRefusal(err) {
-		return p.lackMemory(err, false), false
+		return p.failForMemory(err, beforeCode), false
 	}
-	return result{response: &response{failure: cmp.Or(runner.Blame(err), outcome.FailureOf(outcome.Internal, err, false))}}, false
+	const permanent = false
+	failure := cmp.Or(runner.Blame(err), outcome.FailureOf(outcome.Internal, err, permanent))
+	return result{response: &response{failure: failure}}, false
 }
 
-// fetch fetches a large result or message for a task. It repeats failed transfers until the
-// attempt ends. Then it returns the result of the attempt, and false.
-func (e *cellExecutor) fetch(ctx context.Context, p *process, task string, m *api.Manifest, into proto.Message) (result, bool) {
-	for delay := agent.TransferDelayMin; ; {
+// fetch fetches a large result or message for a task. It repeats failed transfers. If the
+// attempt ends first, ready is false and res is its result.
+func (e *cellExecutor) fetch(ctx context.Context, p *process, task string, m *api.Manifest, into proto.Message) (res result, ready bool) {
+	delay := agent.TransferDelayMin
+	for {
 		err := e.fetchOnce(ctx, m, into)
 		if err == nil {
 			return result{}, true
@@ -121,10 +126,10 @@ func (e *cellExecutor) fetch(ctx context.Context, p *process, task string, m *ap
 			return result{interruption: reason}, false
 		}
 		if headroom.IsRefusal(err) {
-			return p.lackMemory(err, false), false
+			return p.failForMemory(err, beforeCode), false
 		}
 		if transfer.IsLost(err) {
-			return result{response: &response{failure: outcome.FailureOf(outcome.Internal, err, true)}}, false
+			return result{response: &response{failure: permanentFailure(outcome.Internal, err)}}, false
 		}
 		e.Log.Warn("cannot fetch a large result that a task needs; retrying", "task", task, "error", err, "retry_in", delay)
 		if !agent.WaitAndDouble(ctx, &delay) {
@@ -134,19 +139,20 @@ func (e *cellExecutor) fetch(ctx context.Context, p *process, task string, m *ap
 }
 
 func (e *cellExecutor) fetchOnce(ctx context.Context, m *api.Manifest, into proto.Message) error {
-	x, err := transfer.DecodeManifest(m)
+	manifest, err := transfer.DecodeManifest(m)
 	if err != nil {
 		return err
 	}
 	if e.cfg.Parts == nil {
 		return errors.New("the worker cannot read chunks")
 	}
-	b, err := transfer.AssembleIfFits(*x, maxResponse, func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
+	data, err := transfer.AssembleIfFits(*manifest, maxResponse, func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
 		return e.cfg.Parts.Get(ctx, hashes, have)
 	})
 	if err != nil {
 		return err
 	}
-	shortage := headroom.Use(int64(len(b)), func() { err = bulk.Unmarshal(b, into) })
+	// Decoding copies the data, for which the worker may lack the memory.
+	shortage := headroom.Use(int64(len(data)), func() { err = bulk.Unmarshal(data, into) })
 	return cmp.Or(shortage, err)
 }

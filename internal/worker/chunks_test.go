@@ -308,7 +308,7 @@ func TestDeltaLimit(t *testing.T) {
 	for _, c := range []struct {
 		parts Parts
 		limit int64
-	}{{s, 2 << 20}, {nil, maxPlainDelta}} {
+	}{{s, 2 << 20}, {nil, maxDeltaWithoutParts}} {
 		l := start(t, func(cfg *Setup) {
 			cfg.Parts = c.parts
 			cfg.Limits.DeltaBytes = 2 << 20

@@ -28,22 +28,22 @@ func NewChecker() (*Worker, error) {
 	if !callsChild.Load() {
 		return nil, fmt.Errorf("%w: the program does not call Child", ErrConfig)
 	}
-	never := func(ctx context.Context) (leaderstream.Stream, error) {
+	dialNothing := func(ctx context.Context) (leaderstream.Stream, error) {
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
-	return New(Setup{ID: "checker", Slots: 1, MaxChildren: checkerChildren, Dial: never})
+	return New(Setup{ID: "checker", Slots: 1, MaxChildren: checkerChildren, Dial: dialNothing})
 }
 
 // CheckCode returns the mistakes in the cell of a job, without running it. An error means that the
 // check itself has failed, for example because the compiler has run out of memory. The check uses
 // no slot, and ends with the context.
-func (w *Worker) CheckCode(ctx context.Context, q *api.CheckCode) (*api.Findings, error) {
-	// No child is spare, so the check could wait for a cell.
+func (w *Worker) CheckCode(ctx context.Context, query *api.CheckCode) (*api.Findings, error) {
+	// If cells can occupy all children, the check might have to wait for the end of a cell.
 	if w.cells.cfg.MaxChildren == w.cells.cfg.Slots {
 		return nil, errNoChild
 	}
-	question, err := proto.Marshal(q)
+	question, err := proto.Marshal(query)
 	if err != nil {
 		return nil, err
 	}
@@ -57,11 +57,11 @@ func (w *Worker) CheckCode(ctx context.Context, q *api.CheckCode) (*api.Findings
 
 // checkJobCode is the child's side of CheckCode.
 func checkJobCode(question []byte) *response {
-	var q api.CheckCode
-	if err := proto.Unmarshal(question, &q); err != nil {
+	var query api.CheckCode
+	if err := proto.Unmarshal(question, &query); err != nil {
 		return brokenChild(err)
 	}
-	answer, err := proto.Marshal(jobcode.Check(&q).Findings())
+	answer, err := proto.Marshal(jobcode.Check(&query).Findings())
 	if err != nil {
 		return brokenChild(err)
 	}

@@ -40,15 +40,16 @@ const memoryPerCachedByte = 6
 // defaults of Limits.CacheBytes and Limits.UnsettledBytes, and the memory for working copies in the
 // worker's own process.
 const (
-	cachePart         = 4
-	unsettledPart     = 4
-	workingCopiesPart = 2
+	cacheDivisor         = 4
+	unsettledDivisor     = 4
+	workingCopiesDivisor = 2
 )
 
-// workingCopiesPartOfMachine limits the memory that a worker with --own-memory borrows from its
-// offer for working copies. The working copies in its own process can take a third of the machine's
-// memory. workingCopiesPart gives the same limit to a worker without that flag.
-const workingCopiesPartOfMachine = 3
+// workingCopiesMachineDivisor applies to a worker with --own-memory, which limits the worker's own
+// process. That process can borrow from the memory that it offers to tasks, until its working
+// copies have a third of the machine's memory. workingCopiesDivisor gives the same limit to a
+// worker without that flag.
+const workingCopiesMachineDivisor = 3
 
 // Limits limits the resources of attempts. A field that is zero has its default value.
 type Limits struct {
@@ -76,16 +77,16 @@ type Limits struct {
 
 	waiterOutputBytes int           // like OutputBytes, for clients that wait for the task
 	memoryCeiling     int64         // no memory limit of a child exceeds it; 0 if no memory is offered
-	slowSender        time.Duration // least wait for a signal to all processes; for tests
+	slowSender        time.Duration // for tests: least time to wait whether a signal goes to all processes
 }
 
 // childTitle is an argument that marks children in a list of processes. The program ignores
 // it.
 const childTitle = "farm-context"
 
-func setDefault[T int | int64 | time.Duration](p *T, d T) {
-	if *p <= 0 {
-		*p = d
+func setDefault[T int | int64 | time.Duration](field *T, value T) {
+	if *field <= 0 {
+		*field = value
 	}
 }
 
@@ -102,7 +103,7 @@ func (l Limits) withDefaults() Limits {
 	setDefault(&l.StartTimeout, DefaultStartTimeout)
 	setDefault(&l.ValueBytes, namespace.DefaultMaxValue)
 	setDefault(&l.DeltaBytes, namespace.DefaultMaxDelta)
-	setDefault(&l.UnsettledBytes, min(DefaultUnsettledBytes, memory.PartOfLimit(unsettledPart)))
+	setDefault(&l.UnsettledBytes, min(DefaultUnsettledBytes, memory.PartOfLimit(unsettledDivisor)))
 	l.ValueBytes = min(l.ValueBytes, namespace.MaxValueBytes)
 	l.DeltaBytes = min(l.DeltaBytes, namespace.MaxDeltaBytes)
 	return l
@@ -150,70 +151,70 @@ type Setup struct {
 // ErrConfig is wrapped by the errors of New that report an invalid Setup.
 var ErrConfig = errors.New("worker: invalid configuration")
 
-func (c Setup) offer() offer.Offer {
-	return offer.Offer{CPUs: c.CPUs, Memory: c.Memory, Units: c.Resources}
+func (s Setup) offer() offer.Offer {
+	return offer.Offer{CPUs: s.CPUs, Memory: s.Memory, Units: s.Resources}
 }
 
 // workingCopyLimits returns the memory for working copies. A worker that offers no memory plans
 // with the memory of its machine.
-func (c Setup) workingCopyLimits() attempts.WorkingCopyLimits {
-	l := attempts.WorkingCopyLimits{Offered: c.Memory, IsStated: c.LimitsMemory && c.Memory > 0, Own: memory.PartOfLimit(workingCopiesPart)}
-	if l.Offered == 0 {
-		l.Offered = offer.Detect().Memory
+func (s Setup) workingCopyLimits() attempts.WorkingCopyLimits {
+	limits := attempts.WorkingCopyLimits{Offered: s.Memory, IsStated: s.LimitsMemory && s.Memory > 0, Own: memory.PartOfLimit(workingCopiesDivisor)}
+	if limits.Offered == 0 {
+		limits.Offered = offer.Detect().Memory
 	}
+	// OwnSetting names, for messages, the setting from which the limit Own comes.
 	switch source := offer.Enforced().MemorySource; {
 	case os.Getenv("GOMEMLIMIT") != "":
-		l.OwnSetting = "its GOMEMLIMIT"
-	case source == offer.OwnSource:
-		l.OwnSetting = "its " + source
-		if machine := offer.Detect(); c.Memory > 0 {
-			l.AllowLoan(machine.Memory/workingCopiesPartOfMachine, memoryOfProcess(machine.MemorySource))
+		limits.OwnSetting = "its GOMEMLIMIT"
+	case source == offer.OwnSource: // --own-memory
+		limits.OwnSetting = "its " + source
+		if machine := offer.Detect(); s.Memory > 0 {
+			limits.AllowLoan(machine.Memory/workingCopiesMachineDivisor, memoryOfProcess(machine.MemorySource))
 		}
 	default:
-		l.OwnSetting = memoryOfProcess(source)
+		limits.OwnSetting = memoryOfProcess(source)
 	}
-	return l
+	return limits
 }
 
 func memoryOfProcess(source string) string { return "the memory of its process (" + source + ")" }
 
-func (c Setup) withDefaults() (Setup, error) {
-	if c.ID == "" || c.Dial == nil {
-		return c, fmt.Errorf("%w: ID and Dial are required", ErrConfig)
+func (s Setup) withDefaults() (Setup, error) {
+	if s.ID == "" || s.Dial == nil {
+		return s, fmt.Errorf("%w: ID and Dial are required", ErrConfig)
 	}
-	if err := c.offer().Check(); err != nil {
-		return c, fmt.Errorf("%w: %w", ErrConfig, err)
+	if err := s.offer().Check(); err != nil {
+		return s, fmt.Errorf("%w: %w", ErrConfig, err)
 	}
-	if c.Incarnation == 0 {
-		c.Incarnation = uint64(time.Now().UnixNano())
+	if s.Incarnation == 0 {
+		s.Incarnation = uint64(time.Now().UnixNano())
 	}
-	setDefault(&c.Slots, runtime.NumCPU())
-	setDefault(&c.MaxChildren, openfiles.ProcessesFor(c.Slots))
-	c.MaxChildren = max(c.MaxChildren, c.Slots)
-	if len(c.Command) == 0 {
+	setDefault(&s.Slots, runtime.NumCPU())
+	setDefault(&s.MaxChildren, openfiles.ProcessesFor(s.Slots))
+	s.MaxChildren = max(s.MaxChildren, s.Slots)
+	if len(s.Command) == 0 {
 		cmd, err := selfCommand()
 		if err != nil {
-			return c, fmt.Errorf("%w: %w", ErrConfig, err)
+			return s, fmt.Errorf("%w: %w", ErrConfig, err)
 		}
-		c.Command = cmd
+		s.Command = cmd
 	}
-	if c.Logger == nil {
-		c.Logger = slog.New(slog.DiscardHandler)
+	if s.Logger == nil {
+		s.Logger = slog.New(slog.DiscardHandler)
 	}
-	cacheBytes := max(c.Memory/memoryPerCachedByte, DefaultCacheBytes)
-	setDefault(&c.Limits.CacheBytes, min(cacheBytes, memory.PartOfLimit(cachePart)))
-	c.Limits = c.Limits.withDefaults()
-	if c.Memory > 0 {
-		c.Limits.memoryCeiling = memoryCeiling(c.Memory)
+	cacheBytes := max(s.Memory/memoryPerCachedByte, DefaultCacheBytes)
+	setDefault(&s.Limits.CacheBytes, min(cacheBytes, memory.PartOfLimit(cacheDivisor)))
+	s.Limits = s.Limits.withDefaults()
+	if s.Memory > 0 {
+		s.Limits.memoryCeiling = memoryCeiling(s.Memory)
 	}
-	if c.Parts != nil {
-		c.Limits.waiterOutputBytes = maxWaiterOutput
+	if s.Parts != nil {
+		s.Limits.waiterOutputBytes = maxWaiterOutput
+	} else {
+		s.Limits.DeltaBytes = min(s.Limits.DeltaBytes, maxDeltaWithoutParts)
+		s.Limits.ValueBytes = min(s.Limits.ValueBytes, maxDeltaWithoutParts)
 	}
-	if c.Parts == nil {
-		c.Limits.DeltaBytes = min(c.Limits.DeltaBytes, maxPlainDelta)
-		c.Limits.ValueBytes = min(c.Limits.ValueBytes, maxPlainDelta)
-	}
-	return c, nil
+	return s, nil
 }
 
 // Stats contains the metrics of a worker at one moment.

@@ -44,7 +44,7 @@ func TestConfinement(t *testing.T) {
 	}
 	env := strings.Split(strings.TrimRight(read("environ"), "\x00"), "\x00")
 	env = slices.DeleteFunc(env, func(v string) bool { return strings.HasPrefix(v, "FARM_ZONES_FD=") }) // depends on the system's time zones
-	if got := strings.Join(env, " "); got != fmt.Sprintf("%s=%d,%d,%d,%d,0 TZ=UTC GOTRACEBACK=none GOMAXPROCS=%d MALLOC_ARENA_MAX=1 FARM_SMALL_STACKS=1 GOGC=300", childEnv, DefaultMemoryBytes, DefaultStackBytes, maxPlainDelta, maxPlainDelta, runtime.GOMAXPROCS(0)) {
+	if got := strings.Join(env, " "); got != fmt.Sprintf("%s=%d,%d,%d,%d,0 TZ=UTC GOTRACEBACK=none GOMAXPROCS=%d MALLOC_ARENA_MAX=1 FARM_SMALL_STACKS=1 GOGC=300", childEnv, DefaultMemoryBytes, DefaultStackBytes, maxDeltaWithoutParts, maxDeltaWithoutParts, runtime.GOMAXPROCS(0)) {
 		t.Errorf("environment: %s", got)
 	}
 	for _, want := range []string{fmt.Sprintf(`Max data size\s+%d `, 1<<30+runtime.GOMAXPROCS(0)<<20), `Max core file size\s+0 `, `Max open files\s+64 `, `Max file size\s+0 `} {

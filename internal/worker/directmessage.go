@@ -3,11 +3,11 @@ package worker
 import (
 	"context"
 	"maps"
-	"strings"
 	"time"
 
 	"farm/internal/base/wire"
 	"farm/internal/base/wire/frame"
+	"farm/internal/namespace"
 	"farm/internal/work/nsimport"
 	"farm/internal/worker/internal/outcome"
 	"farm/internal/worker/internal/runner"
@@ -39,9 +39,9 @@ func listDirectMessages(a *runner.Attempt) []directMessage {
 
 func appendDirectMessages(b []byte, messages []directMessage, g *frame.Gather) []byte {
 	b = wire.AppendUint(b, uint64(len(messages)))
-	for _, l := range messages {
-		b = wire.AppendString(wire.AppendString(b, l.task), l.call)
-		b = g.AppendBlobs(frame.AppendBlobs(b, l.inputs), l.encoded)
+	for _, msg := range messages {
+		b = wire.AppendString(wire.AppendString(b, msg.task), msg.call)
+		b = g.AppendBlobs(frame.AppendBlobs(b, msg.inputs), msg.encoded)
 	}
 	return b
 }
@@ -53,12 +53,12 @@ func readDirectMessages(r *wire.Reader) (messages []directMessage) {
 	return messages
 }
 
-// beginDirectMessage handles frameNextDirectMessage.
+// beginDirectMessage is the worker's side of frameNextDirectMessage. It restarts the timeout.
 func (p *process) beginDirectMessage(req *request) error {
-	if req.announced == len(req.further) {
+	if req.announcedMessages == len(req.furtherMessages) {
 		return frame.ErrInvalid
 	}
-	req.announced++
+	req.announcedMessages++
 	p.link.NextInput()
 	return nil
 }
@@ -67,9 +67,9 @@ func (p *process) beginDirectMessage(req *request) error {
 // exchange of a request.
 func (req *request) furtherBegun(res result) int {
 	if res.response != nil && res.response.skipsLast {
-		return max(req.announced-1, 0)
+		return max(req.announcedMessages-1, 0)
 	}
-	return req.announced
+	return req.announcedMessages
 }
 
 // nextDirectMessage is the child's side of frameNextDirectMessage.
@@ -77,24 +77,26 @@ func (c *connection) nextDirectMessage() {
 	_ = c.send(frameNextDirectMessage, func(b []byte) []byte { return b }) // if this fails, sending the response fails too
 }
 
-// answerAll runs in the child. It answers a request, and then runs as many of the request's further
-// messages as can share the response.
-func (e *liveEngine) answerAll(ctx context.Context, req *request) *response {
-	if len(req.further) == 0 {
+// answerWithFurtherMessages runs in the child. It answers a request, and then runs as many of the
+// request's further messages as can share the response.
+func (e *liveEngine) answerWithFurtherMessages(ctx context.Context, req *request) *response {
+	if len(req.furtherMessages) == 0 {
 		return e.answer(ctx, req)
 	}
 	e.usedCheckpoint.Store(false)
-	e.allocations.Take()
-	began, allocated := time.Now(), int64(0)
+	e.allocations.Take() // resets the counter
+	began := time.Now()
+	var allocated int64
 	resp := e.answer(ctx, req)
-	for _, l := range req.further {
+	for _, msg := range req.furtherMessages {
 		allocated += e.allocations.Take()
-		// The worker keeps checkpoints by attempt, so the next message would load one that is not
-		// its own.
+		// No message follows the save of a checkpoint. The worker keeps checkpoints by attempt, so
+		// the message would load one that is not its own.
 		if !e.mayBeginDirectMessage(began, allocated) || !resp.canBeContinued(req) || e.usedCheckpoint.Load() {
 			break
 		}
-		req.task, req.call, req.inputs, req.encoded, req.omitted = l.task, l.call, l.inputs, l.encoded, nil
+		req.task, req.call, req.inputs, req.encoded = msg.task, msg.call, msg.inputs, msg.encoded
+		req.omitted = nil // the first answer has recorded these
 		// A response has items or leaves a working copy in the engine, but not both.
 		req.mayKeep = req.mayKeep && len(resp.delta.Put) == 0
 		e.nextDirectMessage()
@@ -102,10 +104,11 @@ func (e *liveEngine) answerAll(ctx context.Context, req *request) *response {
 		// The message lacks something, such as a large value, and has not run. Reporting that would
 		// make the worker repeat all messages, so the response leaves this one out.
 		if next.failure != nil && next.failure.Kind == outcome.Incomplete {
-			resp.skipsLast, resp.retireChild = true, next.retireChild
+			resp.skipsLast = true
+			resp.retireChild = next.retireChild
 			break
 		}
-		resp = next.after(resp)
+		resp = next.mergeEarlier(resp)
 	}
 	return resp
 }
@@ -118,17 +121,17 @@ func (resp *response) canBeContinued(req *request) bool {
 		return false
 	}
 	for key := range resp.delta.Put {
-		// Only variables, whose keys begin with "v/", may have changed. With patches, a later patch
-		// would not fit the item in the worker.
-		if req.mayPatch || !strings.HasPrefix(key, "v/") {
+		// Only variables may have changed, and only if no patch can follow: the patch of a later
+		// message would not fit the item that the worker has.
+		if req.mayPatch || !namespace.IsVariable(key) {
 			return false
 		}
 	}
 	return true
 }
 
-// after adds the effects of the earlier direct messages to a response, and returns it.
-func (resp *response) after(earlier *response) *response {
+// mergeEarlier adds the effects of the earlier direct messages to a response, and returns it.
+func (resp *response) mergeEarlier(earlier *response) *response {
 	put := earlier.delta.Put
 	if resp.failure != nil {
 		resp.retireChild = resp.retireChild || len(put) > 0 // the worker does not get these changes

@@ -27,7 +27,7 @@ func TestFurtherDirectMessagesEqualSingleOnes(t *testing.T) {
 	}
 	deliver := func(engine string, together, mayKeep bool) effects {
 		var req *request
-		e := newLiveEngine(host{stdout: io.Discard, stderr: io.Discard, nextDirectMessage: func() { req.announced++ }}).(*liveEngine)
+		e := newLiveEngine(host{stdout: io.Discard, stderr: io.Discard, nextDirectMessage: func() { req.announcedMessages++ }}).(*liveEngine)
 		e.mayBeginDirectMessage = func(time.Time, int64) bool { return true }
 		got := effects{items: e.run(t.Context(), &request{namespace: "s", source: source, engine: engine}).delta.Put}
 		add := func(resp *response) {
@@ -39,16 +39,16 @@ func TestFurtherDirectMessagesEqualSingleOnes(t *testing.T) {
 			}
 			got.submitted, got.votes = append(got.submitted, resp.submitted...), got.votes || resp.votesToStop
 		}
-		for rest := messages; len(rest) > 0; rest = rest[1+req.announced:] {
+		for rest := messages; len(rest) > 0; rest = rest[1+req.announcedMessages:] {
 			l := rest[0]
-			req = &request{namespace: "s", message: true, task: l.task, call: l.call, inputs: l.inputs, encoded: l.encoded, mayKeep: mayKeep}
+			req = &request{namespace: "s", isMessage: true, task: l.task, call: l.call, inputs: l.inputs, encoded: l.encoded, mayKeep: mayKeep}
 			req.place.Round = 1
 			if together {
-				req.further = rest[1:]
+				req.furtherMessages = rest[1:]
 			}
 			add(e.run(t.Context(), req))
-			if req.announced != len(req.further) {
-				t.Errorf("%s, keeping %v: %d of %d further letters have begun", engine, mayKeep, req.announced, len(req.further))
+			if req.announcedMessages != len(req.furtherMessages) {
+				t.Errorf("%s, keeping %v: %d of %d further letters have begun", engine, mayKeep, req.announcedMessages, len(req.furtherMessages))
 			}
 		}
 		add(e.run(t.Context(), &request{kind: encodeWorkingCopy, namespace: "s"}))

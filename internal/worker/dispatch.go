@@ -1,12 +1,14 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"hash/maphash"
 	"maps"
 
 	"farm/internal/agent"
 	"farm/internal/agent/attempts"
+	"farm/internal/api"
 	"farm/internal/namespace"
 	"farm/internal/work/kinds"
 	"farm/internal/work/mapjob"
@@ -15,8 +17,11 @@ import (
 	"farm/internal/worker/internal/subprocess"
 )
 
+// This file starts the attempt of a cell. Prepare chooses the idle child in which the namespace
+// loads fastest, and Start passes the request to the goroutine of that child (pool.go).
+
 // Prepare implements agent.Executor. It returns an idle child, or an execution that reports why
-// none can start.
+// none can start. It returns nil if the attempt must wait for a child.
 func (e *cellExecutor) Prepare(a *attempts.Attempt) agent.Execution {
 	// Code that can wait, import namespaces or save checkpoints needs a commit after each round, so
 	// it cannot run in a store interval.
@@ -24,7 +29,7 @@ func (e *cellExecutor) Prepare(a *attempts.Attempt) agent.Execution {
 		a.NeedsStores = namespace.NeedsStores(a.Namespace.Items, a.Work.GetSource(), a.KeepsCheckpoints())
 	}
 	if a.NeedsStores && a.InStoreInterval() { // a wait would undo its changes, and with them the working copy
-		return &childless{executor: e, err: runner.WorkingCopyLost("the code of the namespace can wait, save checkpoints or import namespaces")}
+		return &failedExecution{executor: e, err: runner.WorkingCopyLost("the code of the namespace can wait, save checkpoints or import namespaces")}
 	}
 	if a.StatefulProcess() != nil {
 		return e.prepareInStatefulProcess(a)
@@ -36,7 +41,7 @@ func (e *cellExecutor) Prepare(a *attempts.Attempt) agent.Execution {
 	e.retireIdleIfFull()
 	e.startSpares()
 	if e.startErr != nil && len(e.children)+e.starting == 0 && !e.Closing() {
-		return &childless{executor: e, err: e.startErr}
+		return &failedExecution{executor: e, err: e.startErr}
 	}
 	return nil
 }
@@ -72,14 +77,14 @@ func (e *cellExecutor) chooseChild(a *attempts.Attempt) *child {
 	bestRank := noChild
 	hash := declarationsHash(a)
 	for _, c := range e.children {
-		if c.busy || c.keeps { // c.keeps: it has a working copy, and serves no other attempt
+		if c.busy || c.keepsChanges { // a child with a working copy serves no other attempt
 			continue
 		}
 		if c.namespace != nil && c.namespace.Items == nil {
 			c.namespace = nil // the worker has removed the namespace
 		}
 		rank := c.rank(a, hash)
-		winsTie := rank == bestRank && c.precedes(best, rank)
+		winsTie := rank == bestRank && c.winsTieAgainst(best, rank)
 		better := rank < bestRank || winsTie
 		if better && e.suits(c, a) {
 			best, bestRank = c, rank
@@ -88,10 +93,10 @@ func (e *cellExecutor) chooseChild(a *attempts.Attempt) *child {
 	return best
 }
 
-// precedes decides between two children of one rank. Usually the least recently used child wins,
-// and gives up its namespace. If neither child would lose anything, the most recently used one
-// wins. It is faster, because the processor's caches still have its memory.
-func (c *child) precedes(other *child, rank childRank) bool {
+// winsTieAgainst decides between two children of one rank. Usually the least recently used child
+// wins, and gives up its namespace. If neither child would lose anything, the most recently used
+// one wins. It is faster, because the processor's caches still have its memory.
+func (c *child) winsTieAgainst(other *child, rank childRank) bool {
 	if rank == sameDeclarations || rank == freeSwitch {
 		return c.lastUse > other.lastUse
 	}
@@ -109,22 +114,22 @@ func (e *cellExecutor) isRare(ns *attempts.CachedNamespace) bool {
 // rank returns the rank of an idle child for an attempt. hash is the hash of the attempt's
 // declarations.
 func (c *child) rank(a *attempts.Attempt, hash uint64) childRank {
-	same := c.declarationsHash == hash && c.lastUse != 0 // lastUse is 0 for an unused child
+	hasSameDeclarations := c.declarationsHash == hash && c.lastUse != 0 // lastUse is 0 for an unused child
 	areSmall := loadsFast(c.namespace) && loadsFast(a.Namespace)
 	switch {
 	case a.Namespace != nil && c.namespace == a.Namespace:
 		return holdsNamespace
-	case same && c.namespace == nil:
+	case hasSameDeclarations && c.namespace == nil:
 		return sameDeclarations
-	case same && areSmall && c.holdsRare:
+	case hasSameDeclarations && areSmall && c.holdsRare:
 		return freeSwitch
-	case same && areSmall:
+	case hasSameDeclarations && areSmall:
 		return fastSwitch
 	case c.lastUse == 0:
 		return unusedChild
 	case a.Namespace == nil && c.namespace == nil:
 		return freeForPrivate
-	case same:
+	case hasSameDeclarations:
 		return slowSwitch
 	case c.namespace == nil:
 		return otherDeclarations
@@ -140,7 +145,9 @@ func declarationsHash(a *attempts.Attempt) uint64 {
 	switch {
 	case a.Namespace != nil:
 		return a.Namespace.DeclarationsHash
-	case a.Shared != nil: // sources that differ only in the names of namespaces share their code
+	case a.Shared != nil:
+		// Transactions that differ only in the names of their namespaces share their code, so a
+		// hash of the source would be too strict.
 		return uint64(len(a.Shared.Namespaces))
 	case a.JobSpec != nil:
 		return maphash.String(sourceHashSeed, a.JobSpec.Source)
@@ -151,35 +158,38 @@ func declarationsHash(a *attempts.Attempt) uint64 {
 }
 
 // Start implements agent.Execution. It sends an attempt to an idle child.
-func (c *child) Start(a *attempts.Attempt) {
+func (c *child) Start(attempt *attempts.Attempt) {
 	e := c.executor
-	e.Begin(&c.attempt, a, c)
+	e.Begin(&c.attempt, attempt, c)
 	req := c.newWorkingCopyRequest()
-	if a.Namespace == nil {
+	if attempt.Namespace == nil {
 		c.namespace = nil
 		req.mode = loadAll
-		c.declarationsHash = declarationsHash(a)
+		c.declarationsHash = declarationsHash(attempt)
 	} else {
-		e.loadInto(req, a.Namespace, c)
+		e.loadInto(req, attempt.Namespace, c)
 	}
 	e.occupy(c)
 	grant := c.attempt.Grant
-	req.allotment, req.units = allotment{int(grant.CPUs), grant.Memory}, grant.Units
+	req.allotment, req.units = allotment{cpus: int(grant.CPUs), memory: grant.Memory}, grant.Units
 	e.limitIdleMemory()
-	cr := &childRequest{attempt: &c.attempt, request: req, timeout: c.attempt.Timeout(e.cfg.Limits.Timeout), namespaceOverhead: c.namespaceOverhead, cpuBefore: c.process.meter.CPU()}
-	cr.inStatefulProcess = a.StatefulProcess() != nil
-	if len(a.Assign.Feeds) > 0 { // a task in a pipeline
-		cr.wanted, c.stopReading = context.WithCancel(context.Background())
+	cr := &childRequest{
+		attempt: &c.attempt, request: req, timeout: c.attempt.Timeout(e.cfg.Limits.Timeout),
+		namespaceOverhead: c.namespaceOverhead, cpuBefore: c.process.meter.CPU(),
+		inStatefulProcess: attempt.StatefulProcess() != nil,
+	}
+	if len(attempt.Assign.Feeds) > 0 { // a task in a pipeline
+		cr.productsCtx, c.stopReading = context.WithCancel(context.Background())
 	}
 	if req.mode != loadAll {
-		cr.held = c.held // the child keeps its namespace, with the memory for it
+		cr.heldBytes = c.heldBytes // the child keeps its namespace, with the memory for it
 	}
-	c.process.entry.Claim(a, cr.held)
+	c.process.budgetEntry.Claim(attempt, cr.heldBytes)
 	c.attempt.Watch(c, c.process.output, cr.cpuBefore)
-	if ns := a.Namespace; ns != nil {
+	if ns := attempt.Namespace; ns != nil {
 		cr.namespaceBytes = ns.ItemBytes
 		if len(ns.Large) > 0 {
-			cr.bases = maps.Clone(ns.Large)
+			cr.largeItems = maps.Clone(ns.Large)
 			req.mayPatch = req.kind != encodeWorkingCopy || hasChunks(ns.Large)
 			req.listOmitted(ns.Large)
 		}
@@ -190,8 +200,8 @@ func (c *child) Start(a *attempts.Attempt) {
 // hasChunks reports whether the worker has the content of at least one of the large items.
 // Otherwise a patch would cost the download of its base.
 func hasChunks(items map[string]*attempts.LargeItem) bool {
-	for _, x := range items {
-		if x.Chunks() != nil {
+	for _, item := range items {
+		if item.Chunks() != nil {
 			return true
 		}
 	}
@@ -223,12 +233,13 @@ func (e *cellExecutor) loadInto(req *request, ns *attempts.CachedNamespace, c *c
 		e.stats.Updated++
 	case loadAll:
 		req.items = maps.Clone(ns.Items)
-		ns.Unload(warning.SlowNewProcess)
+		ns.Unload(warning.SlowNewProcess) // records why its values must be loaded again
 		e.stats.Restored++
 		if limit := e.cfg.Limits.CacheBytes; ns.ItemBytes > limit {
 			e.Log.Warn("a namespace is too large to stay on this worker between cells; divide it, or give the worker more memory", "namespace", ns.Name, "bytes", ns.ItemBytes, "limit", limit)
 		}
 	}
+	// Only one child holds a namespace.
 	for _, other := range e.children {
 		if other.namespace == ns {
 			other.namespace = nil
@@ -262,65 +273,85 @@ func putItem[V any](m map[string]V, key string, value V) map[string]V {
 }
 
 // newRequest returns the request that makes a child run the attempt, without the namespace.
-func newRequest(a *runner.Attempt) *request {
-	req := &request{task: a.Task, attempt: a.NumberForCode(), job: a.Assign.Job, subtaskBase: a.Assign.SubtaskBase, runAt: a.Assign.RunAt}
-	req.place = a.Place()
-	req.omitsJSON = a.Assign.Namespace != "" || a.Shared != nil
-	req.receivers = a.Assign.Receivers
-	if a.Namespace != nil {
-		req.namespace = a.Namespace.Name
+func newRequest(attempt *runner.Attempt) *request {
+	req := &request{task: attempt.Task, attempt: attempt.NumberForCode(), job: attempt.Assign.Job, subtaskBase: attempt.Assign.SubtaskBase, runAt: attempt.Assign.RunAt}
+	req.place = attempt.Place()
+	req.omitsJSON = attempt.Assign.Namespace != "" || attempt.Shared != nil
+	req.receivers = attempt.Assign.Receivers
+	if attempt.Namespace != nil {
+		req.namespace = attempt.Namespace.Name
 	}
-	if a.Shared != nil {
-		req.addShared(a.Shared)
+	if attempt.Shared != nil {
+		req.addTransactionItems(attempt.Shared)
 	}
-	wk := a.Work
-	req.args, req.files, req.trial = wk.Args, wk.Files, mapjob.IsTrial(wk, a.Number)
-	for _, d := range a.Assign.After {
-		if d.ResultType != "" {
-			req.resultTypes = putItem(req.resultTypes, d.Task, d.ResultType)
-		}
-		if d.LargeResult != nil {
-			continue // fetchInputs adds these
-		}
-		if d.Missing == "" {
-			req.results = putItem(req.results, d.Task, d.Value)
-		} else {
-			req.missing = putItem(req.missing, d.Task, []byte(d.Missing))
-		}
-	}
+	work := attempt.Work
+	req.args, req.files = work.Args, work.Files
 	if req.files == nil {
-		req.files = a.JobSpec.GetFiles()
+		req.files = attempt.JobSpec.GetFiles()
 	}
-	req.defaultEngine = wk.DefaultEngine
+	req.isTrial = mapjob.IsTrial(work, attempt.Number)
+	req.addDependencies(attempt.Assign.After)
+	req.defaultEngine = work.DefaultEngine
 	switch {
-	case a.Assign.Fold:
-		req.fold, req.first = true, wk.First
-		req.source, req.call, req.inputs = a.JobSpec.GetSource(), a.JobSpec.GetFoldCall(), a.Assign.Results
-		req.encoded, req.inputType = a.Assign.Encoded, a.Assign.ResultType
-		req.engine, req.defaultEngine = a.JobSpec.GetEngine(), a.JobSpec.GetDefaultEngine()
-		req.fit = a.JobSpec.GetFoldMatchesKeys()
-		// In a job without a function, only the fold decodes JSON.
-		req.strict = a.JobSpec.GetStrict() && !kinds.Of(a.JobSpec.GetKind(), a.JobSpec.GetHandler()).Has(kinds.Code)
-	case wk.IsMessage:
-		req.call, req.inputs, req.encoded, req.message, req.strict = wk.Call, wk.Inputs, wk.Encoded, true, true
-		req.further = listDirectMessages(a)
-	case wk.Set != nil:
-		req.set, req.value, req.strict = wk.Set.Key, wk.Set.Json, wk.Set.Strict
+	case attempt.Assign.Fold:
+		req.addFold(attempt)
+	case work.IsMessage:
+		req.isMessage, req.strict = true, true
+		req.call, req.inputs, req.encoded = work.Call, work.Inputs, work.Encoded
+		req.furtherMessages = listDirectMessages(attempt)
+	case work.Set != nil:
+		req.setVariable, req.value, req.strict = work.Set.Key, work.Set.Json, work.Set.Strict
 	default:
-		req.source, req.call, req.inputs, req.first, req.engine = wk.Source, wk.Call, wk.Inputs, wk.First, wk.Engine
-		req.forFold, req.strict = a.JobSpec.GetFoldCall() != "", a.JobSpec.GetStrict()
-		req.fit = !wk.Divisible // only the batches of a map are divisible
-		req.yieldAfter = mapjob.YieldAfter(a.Assign, wk)
-		if a.JobSpec != nil && req.source == "" {
-			req.source = a.JobSpec.Source
-			req.defaultEngine = a.JobSpec.DefaultEngine // a client that continues the job can have another one
-			if req.call == "" {
-				req.call = a.JobSpec.Call
-			}
-			if req.engine == "" {
-				req.engine = a.JobSpec.Engine
-			}
-		}
+		req.addCell(attempt)
 	}
 	return req
+}
+
+// addDependencies adds the small results of the tasks on which the task depends.
+func (req *request) addDependencies(dependencies []*api.Dependency) {
+	for _, dependency := range dependencies {
+		if dependency.ResultType != "" {
+			req.resultTypes = putItem(req.resultTypes, dependency.Task, dependency.ResultType)
+		}
+		if dependency.LargeResult != nil {
+			continue // fetchInputs adds these
+		}
+		if dependency.Missing == "" {
+			req.results = putItem(req.results, dependency.Task, dependency.Value)
+		} else {
+			req.missingResults = putItem(req.missingResults, dependency.Task, []byte(dependency.Missing))
+		}
+	}
+}
+
+// addFold adds the work of a task that folds results of its job.
+func (req *request) addFold(attempt *runner.Attempt) {
+	job, assign := attempt.JobSpec, attempt.Assign
+	req.isFold = true
+	req.source, req.call = job.GetSource(), job.GetFoldCall()
+	req.engine, req.defaultEngine = job.GetEngine(), job.GetDefaultEngine()
+	req.inputs, req.encoded, req.inputType = assign.Results, assign.Encoded, assign.ResultType
+	req.firstInput = attempt.Work.First
+	req.fitInputs = job.GetFoldMatchesKeys()
+	// Strict concerns the code that decodes the inputs. That is the fold only in a job without a
+	// function.
+	req.strict = job.GetStrict() && !kinds.Of(job.GetKind(), job.GetHandler()).Has(kinds.Code)
+}
+
+// addCell adds the code and the inputs of an ordinary task. Without source of its own, the task has
+// the code of its job.
+func (req *request) addCell(attempt *runner.Attempt) {
+	job, work := attempt.JobSpec, attempt.Work
+	req.source, req.call, req.engine = work.Source, work.Call, work.Engine
+	req.inputs, req.firstInput = work.Inputs, work.First
+	req.forFold = job.GetFoldCall() != ""
+	req.strict = job.GetStrict()
+	req.fitInputs = !work.Divisible // only the batches of a map are divisible, and the map has fitted them
+	req.yieldAfter = mapjob.YieldAfter(attempt.Assign, work)
+	if job != nil && req.source == "" {
+		req.source = job.Source
+		req.defaultEngine = job.DefaultEngine // a client that continues the job can have another one
+		req.call = cmp.Or(req.call, job.Call)
+		req.engine = cmp.Or(req.engine, job.Engine)
+	}
 }

@@ -1,5 +1,6 @@
-// Package worker runs the cells that the leader assigns to it. It receives them over a [leaderstream.Stream],
-// runs their code in child processes, and reports the outcomes. It is not meant for users.
+// Package worker runs the cells that the leader assigns to it. It receives them over a
+// [leaderstream.Stream], runs their code in child processes, and reports the outcomes. It is not
+// meant for users.
 //
 // # Worker and leader
 //
@@ -12,6 +13,18 @@
 // allow.go adds the executors of programs and commands if the operator allows them, and plain.go
 // decides whether they run without the sandbox. Such a worker returns the tasks that need the
 // sandbox as unfit, so the scheduler knows nothing of it.
+//
+// # The way of a cell
+//
+//	dispatch.go   chooses a child, and builds the request of protocol.go
+//	pool.go       has a goroutine for each child, which fetches what the request lacks
+//	process.go    sends the request, and awaits the response
+//	child.go      in the child: reads the request, and sends the response
+//	engine.go     in the child: runs the cell
+//	report.go     turns the response, or the death of the child, into the report
+//
+// "The lock" is the agent's lock. "The tracker" is the agent's attempts.Tracker, which records the
+// attempts and the working copies.
 //
 // # Limits of the package
 //

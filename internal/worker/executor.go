@@ -12,12 +12,12 @@ import (
 
 // cellExecutor is the agent's executor for cells. It runs them in a pool of child processes.
 type cellExecutor struct {
-	*runner.Base
-	cfg         Setup
-	largePlaces int // children beyond MaxChildren that large working copies may have
+	*runner.Base     // has the agent, the log and the budget for responses
+	cfg              Setup
+	maxExtraChildren int // children beyond MaxChildren that large working copies may have
 
-	startTokens chan struct{} // contains a token for each child process to start
-	childLoops  sync.WaitGroup
+	startTokens chan struct{}   // contains a token for each child process to start
+	childLoops  sync.WaitGroup  // the goroutines of serveChild
 	runContext  context.Context // ends after the agent has drained
 
 	// The agent's lock guards the fields below and everything that they refer to.
@@ -26,14 +26,14 @@ type cellExecutor struct {
 	isolation  string    // level of the children's confinement; empty before the first child started
 	retryAt    time.Time // no child starts earlier, because the last start failed
 	startErr   error     // nil unless starts keep failing
-	lastUse    uint64    // number of the newest attempt or check
+	lastUse    uint64    // counts the attempts and checks; see child.lastUse
 	mostCached int64     // greatest size of the agent's namespaces since returnCacheMemory has freed them
 	stats      Stats     // only the counters are used
 }
 
 func newCellExecutor(shared runner.Shared, cfg Setup) *cellExecutor {
 	e := &cellExecutor{Base: runner.New(kinds.Cell, shared), cfg: cfg, startTokens: make(chan struct{}, cfg.MaxChildren)}
-	e.largePlaces = openfiles.Current().Receivers()
+	e.maxExtraChildren = openfiles.Current().Receivers()
 	return e
 }
 
@@ -53,12 +53,12 @@ func (e *cellExecutor) Run(ctx context.Context) {
 	starter.Wait()
 }
 
-// Tick implements agent.Service. It also limits the memory of the children that check source.
+// Tick implements agent.Service. It ends the children that are no longer needed.
 func (e *cellExecutor) Tick(now time.Time) {
 	e.Agent.Lock()
 	for _, c := range e.children {
 		if c.checking {
-			c.Sample()
+			c.Sample() // enforces the memory limit, as Base.Tick does for attempts
 		}
 	}
 	e.retireAbandoned()

@@ -20,19 +20,20 @@ type foldProgram struct {
 	imports map[string]string // paths by local name
 	decls   map[string]string // sources by item key
 	order   []string          // keys of decls in the order of the source
-	vars    []string
+	vars    []string          // names of the variables
 }
 
 // missingSource returns the part of the fold program that must run before its function is
 // called. This is nothing if the namespace already contains the program, and the whole
 // program if the namespace has none of its variables. Otherwise it is only the
 // declarations, so that existing variables keep their values.
-func (e *liveEngine) missingSource(req *request, p *foldProgram) string {
+func (e *liveEngine) missingSource(req *request, program *foldProgram) string {
 	if e.loadedFold == req.source {
 		return ""
 	}
-	// The program does not compile alone. It runs in the namespace, which then reports its errors.
-	if p == nil {
+	// A program that does not compile alone has no analysis. It runs in the namespace, which then
+	// reports its errors.
+	if program == nil {
 		if e.isDeclared(req.call) {
 			return ""
 		}
@@ -42,36 +43,38 @@ func (e *liveEngine) missingSource(req *request, p *foldProgram) string {
 	if err != nil {
 		return req.source
 	}
-	// equal counts the declarations and imports that the namespace has with the same source. found
-	// counts the declarations that it has with any source.
-	equal, found := 0, 0
-	for _, d := range decls {
-		src, declared := p.decls[d.Key]
-		if d.Kind == "import" {
-			src, declared = p.imports[d.Key]
+	// unchanged counts the declarations and imports that the namespace has with the same source.
+	// presentDecls counts the declarations that it has with any source.
+	unchanged, presentDecls := 0, 0
+	for _, decl := range decls {
+		src, declared := program.decls[decl.Key]
+		if decl.Kind == "import" {
+			src, declared = program.imports[decl.Key]
 		}
-		if declared && src == d.Source {
-			equal++
+		if declared && src == decl.Source {
+			unchanged++
 		}
-		if declared && d.Kind != "import" {
-			found++
+		if declared && decl.Kind != "import" {
+			presentDecls++
 		}
 	}
-	vars := 0
-	for _, v := range p.vars {
+	presentVars := 0
+	for _, v := range program.vars {
 		if e.isDeclared(v) {
-			vars++
+			presentVars++
 		}
 	}
 	switch {
-	case equal == len(p.decls)+len(p.imports) && vars == len(p.vars):
+	case unchanged == len(program.decls)+len(program.imports) && presentVars == len(program.vars):
 		return ""
-	case vars == 0 && (len(p.vars) > 0 || found == 0): // nothing of the program has run here
+	case presentVars == 0 && (len(program.vars) > 0 || presentDecls == 0):
+		// Nothing of the program has run here. If it has no variables, its declarations show that.
 		return req.source
 	}
-	return p.declarations()
+	return program.declarations()
 }
 
+// declarations returns the source of the program without its variables and statements.
 func (p *foldProgram) declarations() string {
 	var b strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(p.imports)) {
@@ -84,35 +87,35 @@ func (p *foldProgram) declarations() string {
 	return b.String()
 }
 
-// analyse returns the declarations of the fold program. It returns nil if the program does
+// analyseFold returns the declarations of the fold program. It returns nil if the program does
 // not compile without the namespace, and an error if it needs other namespaces first.
-func (e *liveEngine) analyse(req *request) (*foldProgram, error) {
+func (e *liveEngine) analyseFold(req *request) (*foldProgram, error) {
 	source := req.source
-	if p, ok := e.programs[source]; ok {
-		return p, nil
+	if program, ok := e.programs[source]; ok {
+		return program, nil
 	}
 	if len(e.programs) >= maxPrograms {
 		clear(e.programs)
 	}
 	engine, err := namespace.ChooseEngine(e.namespace.Items(), e.engineFor(req))
-	var u *cell.Unit
+	var unit *cell.Unit
 	if err == nil {
-		u, err = req.imports.Compile(nil, engine, source)
+		unit, err = req.imports.Compile(nil, engine, source)
 	}
 	if _, ok := errors.AsType[*cell.MissingImportsError](err); ok {
 		return nil, err
 	}
-	if u == nil { // it does not compile alone
-		if len(req.imports) == 0 { // otherwise the result can change
+	if unit == nil { // it does not compile alone
+		if len(req.imports) == 0 { // with imported namespaces, a later analysis can differ
 			e.programs[source] = nil
 		}
 		return nil, nil
 	}
-	p := &foldProgram{imports: u.Env.Imports, decls: map[string]string{}, vars: slices.Sorted(maps.Keys(u.Env.Vars))}
-	for _, d := range u.Env.Decls {
-		p.decls[d.Key] = d.Source
-		p.order = append(p.order, d.Key)
+	program := &foldProgram{imports: unit.Env.Imports, decls: map[string]string{}, vars: slices.Sorted(maps.Keys(unit.Env.Vars))}
+	for _, d := range unit.Env.Decls {
+		program.decls[d.Key] = d.Source
+		program.order = append(program.order, d.Key)
 	}
-	e.programs[source] = p
-	return p, nil
+	e.programs[source] = program
+	return program, nil
 }

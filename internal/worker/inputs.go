@@ -6,7 +6,8 @@ import (
 	"farm/internal/work/mapjob"
 )
 
-// A task of a job has many inputs, but each of them has its own timeout and its own outcome.
+// A task of a job has many inputs, but each of them has its own timeout and its own outcome. The
+// child announces each further input, and the worker then restarts the timeout.
 
 // inputInterval is the minimum time between two frames of the type frameNextInput, so that fast
 // inputs need none.
@@ -25,10 +26,10 @@ func (c *connection) nextInput() {
 // time can begin again.
 func (req *request) timeLimit(timeout time.Duration) (limit time.Duration, restarts int) {
 	switch {
-	case req.trial && req.yieldAfter == 0: // a trial of a batch, which is divided if it is slow
+	case req.isTrial && req.yieldAfter == 0: // a large batch gets little time, and is divided if that is too little
 		return min(timeout, mapjob.TrialTime), 0
-	case req.message:
-		return timeout, len(req.further)
+	case req.isMessage:
+		return timeout, len(req.furtherMessages)
 	case req.job == "":
 		return timeout, 0
 	}

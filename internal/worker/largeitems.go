@@ -32,6 +32,7 @@ func largeItems(items map[string][]byte) (large map[string][]byte) {
 // writeRequest sends large items and then the frame of their request. It returns the number of
 // written bytes.
 func (p *process) writeRequest(large map[string]*attempts.LargeItem, request [][]byte) (written int, err error) {
+	// After an error, write does nothing.
 	write := func(parts ...[]byte) {
 		if err == nil {
 			var n int
@@ -41,7 +42,7 @@ func (p *process) writeRequest(large map[string]*attempts.LargeItem, request [][
 	}
 	for key, item := range large {
 		head := wire.AppendString(frame.Start(nil, frameItem), key)
-		head, _ = frame.End(wire.AppendUint(head, uint64(item.Size()))) // it is small
+		head, _ = frame.End(wire.AppendUint(head, uint64(item.Size()))) // only a huge frame causes an error
 		write(head)
 		for _, c := range item.Chunks() {
 			write(c.Bytes)
@@ -51,15 +52,15 @@ func (p *process) writeRequest(large map[string]*attempts.LargeItem, request [][
 	return written, err
 }
 
-// readLargeItem reads the item that a frameItem announces.
+// readLargeItem runs in the child. It reads the item that a frameItem announces.
 func (c *connection) readLargeItem(head []byte) error {
 	r := wire.NewReader(head)
 	key, size := r.String(), r.Uint()
 	if r.Done() != nil || size > namespace.MaxDeltaBytes {
 		return frame.ErrInvalid
 	}
-	c.large = putItem(c.large, key, make([]byte, size))
-	_, err := io.ReadFull(c.in, c.large[key])
+	c.largeItems = putItem(c.largeItems, key, make([]byte, size))
+	_, err := io.ReadFull(c.in, c.largeItems[key])
 	return err
 }
 
@@ -69,54 +70,57 @@ type itemSize struct {
 	bytes uint64
 }
 
-// respond sends a response, and then its large items.
+// respond runs in the child. It sends a response, and then its large items.
 func (c *connection) respond(resp *response) error {
 	large := largeItems(resp.delta.Put)
 	for key, item := range large {
 		delete(resp.delta.Put, key)
-		resp.following = append(resp.following, itemSize{key, uint64(len(item))})
+		resp.trailingItems = append(resp.trailingItems, itemSize{key: key, bytes: uint64(len(item))})
 	}
 	c.sendMu.Lock()
 	defer c.sendMu.Unlock()
 	if err := c.sendLocked(frameResponse, resp.append); err != nil {
 		return err
 	}
-	for _, x := range resp.following {
-		if _, err := c.out.Write(large[x.key]); err != nil {
+	for _, announced := range resp.trailingItems {
+		if _, err := c.out.Write(large[announced.key]); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// receive reads the large items that follow a response, and ends the exchange.
-func (p *process) receive(resp *response) result {
-	err := p.readFollowing(resp)
+// receiveLargeItems reads the large items that follow a response, and ends the exchange.
+func (p *process) receiveLargeItems(resp *response) result {
+	err := p.readTrailingItems(resp)
 	if err == nil {
 		return result{response: resp, answered: true, interruption: p.link.End()}
 	}
 	p.responseMemory.Release(resp.reservedBytes)
 	if headroom.IsRefusal(err) {
-		return p.lackMemory(err, true)
+		return p.failForMemory(err, afterCode)
 	}
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		p.link.Expired()
+		p.link.Expired() // records the reason, which End returns
 		return result{death: p.kill(), interruption: p.link.End()}
 	}
 	return result{death: p.connectionLost(err), interruption: p.link.End()}
 }
 
-func (p *process) readFollowing(resp *response) error {
+// readTrailingItems reads the large items of a response into its delta. Before that, their size
+// must pass three limits: the budget for responses, the memory budget of the agent, and the free
+// memory of this process.
+func (p *process) readTrailingItems(resp *response) error {
 	var total uint64
-	for _, x := range resp.following {
-		if x.bytes > uint64(p.maxResponse)-total {
+	for _, announced := range resp.trailingItems {
+		if announced.bytes > uint64(p.maxResponse)-total { // a sum could overflow
 			return frame.ErrInvalid
 		}
-		total += x.bytes
+		total += announced.bytes
 	}
 	resp.reservedBytes = p.link.ReserveMore(p.responseMemory, resp.reservedBytes, int64(total))
 	if total > 0 {
-		if err := p.entry.Receive(int64(total), 0); err != nil {
+		if err := p.budgetEntry.Receive(int64(total), 0); err != nil {
 			return err
 		}
 	}
@@ -124,15 +128,15 @@ func (p *process) readFollowing(resp *response) error {
 	if err := headroom.Check(int64(total) + int64(copied)); err != nil {
 		return err
 	}
-	for _, x := range resp.following {
-		item, err := outcome.Allocate(int(x.bytes))
+	for _, announced := range resp.trailingItems {
+		item, err := outcome.Allocate(int(announced.bytes))
 		if err != nil {
 			return err
 		}
 		if err := p.link.ReadFull(item); err != nil {
 			return err
 		}
-		resp.delta.Put = putItem(resp.delta.Put, x.key, item)
+		resp.delta.Put = putItem(resp.delta.Put, announced.key, item)
 	}
 	return nil
 }

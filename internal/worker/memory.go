@@ -73,12 +73,12 @@ func (a allotment) useProcessors(usual int) {
 }
 
 // mappable returns the bytes that the kernel lets an unused child map during an attempt.
-func (p *process) mappable(a allotment, l Limits) int64 {
-	memory := l.MemoryBytes
-	if a.memory > 0 {
-		memory = p.meter.Fresh.Mapped + subprocess.Mappable(a.memory)
+func (p *process) mappable(asked allotment, limits Limits) int64 {
+	memory := limits.MemoryBytes
+	if asked.memory > 0 {
+		memory = p.meter.Fresh.Mapped + subprocess.Mappable(asked.memory)
 	}
-	return int64(confine.DataLimit(memory, a.processors(p.processors)))
+	return int64(confine.DataLimit(memory, asked.processors(p.processors)))
 }
 
 // maxOverhead returns the greatest namespace overhead for a namespace with so many stored bytes.
@@ -96,7 +96,11 @@ func (e *cellExecutor) maxRemains(stored int64) int64 {
 // Earlier releases gave this amount to each cell that asks for no memory and runs in a large
 // namespace. Such a cell may use it for its own data, and must keep working.
 func (e *cellExecutor) leastOverhead(cr *childRequest) int64 {
-	const largeNamespace, base, perByte = 4 << 20, 256 << 20, 3
+	const (
+		largeNamespace = 4 << 20
+		base           = 256 << 20
+		perByte        = 3
+	)
 	if cr.request.allotment.memory > 0 || cr.namespaceBytes < largeNamespace {
 		return 0
 	}
@@ -106,41 +110,44 @@ func (e *cellExecutor) leastOverhead(cr *childRequest) int64 {
 // setOverhead sets both limits of a busy child for the memory of its task plus a namespace
 // overhead. It returns the soft memory limit for the child's Go runtime.
 func (c *child) setOverhead(cr *childRequest, overhead int64) (goal int64, err error) {
-	p, a, l := c.process, cr.request.allotment, c.executor.cfg.Limits
+	p, limits := c.process, c.executor.cfg.Limits
+	asked := cr.request.allotment
 	least := c.executor.leastOverhead(cr)
 	overhead = max(overhead, least)
-	kernel := p.mappable(a, l) + max(overhead, least+p.meter.Remains())
-	if kernel != p.kernelLimit {
-		if err := confine.SetDataLimit(p.cmd.Process, uint64(kernel)); err != nil {
+	kernelLimit := p.mappable(asked, limits) + max(overhead, least+p.meter.Remains())
+	if kernelLimit != p.kernelLimit {
+		if err := confine.SetDataLimit(p.cmd.Process, uint64(kernelLimit)); err != nil {
 			return 0, fmt.Errorf("cannot set the memory limit of the cell's process: %w", err)
 		}
-		p.kernelLimit = kernel
+		p.kernelLimit = kernelLimit
 	}
-	limit := p.meter.SizeLimit(a.memory, l.MemoryBytes, overhead, kernel)
-	if p.limit.Load() == nil { // the first limit of this attempt
+	limit := p.meter.SizeLimit(asked.memory, limits.MemoryBytes, overhead, kernelLimit)
+	if p.limit.Load() == nil { // the first limit of this attempt allows for what the child already has
 		limit = p.meter.Tolerate(limit)
 	}
 	p.limit.Store(&limit)
-	cr.widest = subprocess.Size{Resident: max(cr.widest.Resident, limit.Resident), Mapped: max(cr.widest.Mapped, limit.Mapped)}
-	if a.memory > 0 {
-		return engineHeap + gcpace.HeapGoal(a.memory+overhead), nil
+	cr.highestLimit = subprocess.Size{Resident: max(cr.highestLimit.Resident, limit.Resident), Mapped: max(cr.highestLimit.Mapped, limit.Mapped)}
+	if asked.memory > 0 {
+		return engineHeap + gcpace.HeapGoal(asked.memory+overhead), nil
 	}
-	return gcpace.HeapGoal(l.MemoryBytes + overhead), nil
+	return gcpace.HeapGoal(limits.MemoryBytes + overhead), nil
 }
 
 // exchange sets the limits of a child, and sends it the request.
 func (c *child) exchange(cr *childRequest, progress func(body []byte) error) result {
 	p, req := c.process, cr.request
 	arriving := req.itemBytes()
-	req.stored = max(cr.namespaceBytes, arriving) // a transaction has only the items of its request
+	req.storedBytes = max(cr.namespaceBytes, arriving) // a transaction has only the items of its request
 	// The child copies the items from their frame, and keeps them if it asks for further ones.
+	// So they count twice.
 	cr.namespaceOverhead = min(cr.namespaceOverhead+2*arriving, c.executor.cfg.Memory)
 	var err error
 	req.heapGoal, err = c.setOverhead(cr, cr.namespaceOverhead)
 	if err != nil {
 		return result{response: brokenChild(err)}
 	}
-	req.heapGoal = min(req.heapGoal, p.entry.Begin(p.link.IsInterrupted))
+	// The memory budget of the agent can delay the attempt, and lower its heap goal.
+	req.heapGoal = min(req.heapGoal, p.budgetEntry.Begin(p.link.IsInterrupted))
 	p.enterPhase = func(body []byte) error { return c.enterPhase(cr, body) }
 	defer func() { p.enterPhase = nil }() // an idle child keeps no request
 	return p.exchange(req, cr.timeout, progress)
@@ -163,7 +170,7 @@ func (c *child) enterPhase(cr *childRequest, body []byte) error {
 		return errExceeded
 	}
 	cr.hasStored = cr.hasStored || phase == gcpace.Storing
-	overhead := e.maxOverhead(cr.request.stored)
+	overhead := e.maxOverhead(cr.request.storedBytes)
 	if cr.hasStored {
 		overhead = subprocess.StoringOverhead(overhead, max(cr.request.allotment.memory, e.cfg.Limits.MemoryBytes), e.cfg.Memory)
 	}
@@ -175,34 +182,36 @@ func (c *child) enterPhase(cr *childRequest, body []byte) error {
 	if err != nil {
 		return err
 	}
+	// The wait for the memory budget does not count towards the timeout.
 	began := time.Now()
-	room, err := p.entry.Enter(phase, held, p.link.IsInterrupted)
+	room, err := p.budgetEntry.Enter(phase, held, p.link.IsInterrupted)
 	if err != nil {
 		return err
 	}
 	p.link.Extend(time.Since(began))
-	b, _ := frame.End(wire.AppendInt(frame.Start(nil, frameHeapGoal), min(goal, room))) // it is small
+	b, _ := frame.End(wire.AppendInt(frame.Start(nil, frameHeapGoal), min(goal, room))) // only a huge frame causes an error
 	_, err = p.link.Write(b)
 	return err
 }
 
-// announce is the child's side of framePhase.
-func (c *connection) announce(p gcpace.Phase, held int64) (goal int64) {
-	if c.send(framePhase, func(b []byte) []byte { return wire.AppendInt(append(b, byte(p)), held) }) != nil {
+// announcePhase is the child's side of framePhase.
+func (c *connection) announcePhase(phase gcpace.Phase, held int64) (goal int64) {
+	body := func(b []byte) []byte { return wire.AppendInt(append(b, byte(phase)), held) }
+	if err := c.send(framePhase, body); err != nil {
 		os.Exit(exitOrphan)
 	}
-	go c.watch()
+	go c.watch() // reads the answer, unless watch already runs
 	return <-c.heapGoals
 }
 
 // isBloated reports whether a child must be replaced after an attempt, because it holds or has
 // mapped much more memory than a namespace with so many stored bytes can need.
-func (c *child) isBloated(a allotment, held, stored int64) bool {
+func (c *child) isBloated(asked allotment, held, stored int64) bool {
 	e, p := c.executor, c.process
-	explained := e.maxRemains(stored)
-	return held > e.cfg.Limits.RecycleBytes+explained ||
-		p.meter.Bloated(p.mappable(a, e.cfg.Limits)+explained, DefaultRecycleBytes+explained) ||
-		!p.meter.Suits(a.memory, explained)
+	justified := e.maxRemains(stored)
+	return held > e.cfg.Limits.RecycleBytes+justified ||
+		p.meter.Bloated(p.mappable(asked, e.cfg.Limits)+justified, DefaultRecycleBytes+justified) ||
+		!p.meter.Suits(asked.memory, justified)
 }
 
 // suits reports whether an idle child can give an attempt its memory, and no more. A child that
@@ -221,10 +230,12 @@ func (e *cellExecutor) suits(c *child, a *attempts.Attempt) bool {
 // lock.
 func (e *cellExecutor) retireVacated() {
 	for _, c := range slices.Clone(e.children) {
-		if c.namespaceOverhead == 0 || c.busy || c.keeps {
+		if c.namespaceOverhead == 0 || c.busy || c.keepsChanges {
 			continue
 		}
-		if ns := c.namespace; ns == nil || ns.Items == nil || subprocess.Oversized(c.namespaceOverhead, e.maxOverhead(ns.ItemBytes)) {
+		ns := c.namespace
+		isGone := ns == nil || ns.Items == nil
+		if isGone || subprocess.Oversized(c.namespaceOverhead, e.maxOverhead(ns.ItemBytes)) {
 			e.retire(c)
 			e.startSpares()
 		}
@@ -268,11 +279,12 @@ func (e *cellExecutor) retireSurplus() {
 	}
 }
 
-// retireIdle ends an idle child that keeps no working copy, if there is one.
+// retireIdle ends an idle child that keeps no working copy, if there is one. It prefers a child
+// that will not keep the next one either.
 func (e *cellExecutor) retireIdle() {
 	i := slices.IndexFunc(e.children, func(c *child) bool { return !c.busy && !c.servesStoreIntervals() })
 	if i < 0 {
-		i = slices.IndexFunc(e.children, func(c *child) bool { return !c.busy && !c.keeps })
+		i = slices.IndexFunc(e.children, func(c *child) bool { return !c.busy && !c.keepsChanges })
 	}
 	if i >= 0 {
 		e.retire(e.children[i])
@@ -293,18 +305,18 @@ func (e *cellExecutor) limitIdleMemory() {
 	}
 }
 
-// largestIdle returns the largest idle child that serves no store intervals, or nil, and the size
-// of all idle children.
+// largestIdle returns the largest idle child that serves no store intervals, or nil, and the memory
+// that all idle children hold beyond idleBytes each.
 func (e *cellExecutor) largestIdle() (largest *child, sum int64) {
-	var most int64
+	var largestBytes int64
 	for _, c := range e.children {
 		if c.busy {
 			continue
 		}
-		n := max(c.process.meter.Growth()-idleBytes, 0)
-		sum += n
-		if n > most && !c.servesStoreIntervals() {
-			largest, most = c, n
+		bytes := max(c.process.meter.Growth()-idleBytes, 0)
+		sum += bytes
+		if bytes > largestBytes && !c.servesStoreIntervals() {
+			largest, largestBytes = c, bytes
 		}
 	}
 	return largest, sum

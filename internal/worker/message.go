@@ -53,48 +53,48 @@ func repeatsArguments(w *api.Work) bool {
 // attachArguments moves the arguments of the largest messages into chunks, until the subtasks fit
 // into a report.
 func (e *cellExecutor) attachArguments(subtasks []*api.Submit) ([]chunk.Chunk, *outcome.Failure) {
-	return e.attachBeyond(subtasks, namespace.MaxSubmissionBytes)
+	return e.attachUntilFits(subtasks, namespace.MaxSubmissionBytes)
 }
 
 // Attach implements agent.Attacher.
 func (e *cellExecutor) Attach(subtasks []*api.Submit, bytes int) ([]chunk.Chunk, error) {
-	chunks, f := e.attachBeyond(subtasks, bytes)
+	chunks, f := e.attachUntilFits(subtasks, bytes)
 	if f != nil {
 		return nil, runner.TaskError{Failure: f}
 	}
 	return chunks, nil
 }
 
-// attachBeyond is attachArguments for a report with room for so many bytes of subtasks.
-func (e *cellExecutor) attachBeyond(subtasks []*api.Submit, room int) (chunks []chunk.Chunk, f *outcome.Failure) {
+// attachUntilFits is attachArguments for a report whose subtasks can have the given bytes.
+func (e *cellExecutor) attachUntilFits(subtasks []*api.Submit, room int) (chunks []chunk.Chunk, f *outcome.Failure) {
 	size := 0
-	for _, s := range subtasks {
-		size += proto.Size(s)
+	for _, subtask := range subtasks {
+		size += proto.Size(subtask)
 	}
 	if size <= room {
 		return nil, nil
 	}
 	largestFirst := func(a, b *api.Submit) int { return cmp.Compare(argumentBytes(b), argumentBytes(a)) }
-	for _, s := range slices.SortedStableFunc(slices.Values(subtasks), largestFirst) {
-		if size <= room || argumentBytes(s) == 0 {
+	for _, subtask := range slices.SortedStableFunc(slices.Values(subtasks), largestFirst) {
+		if size <= room || argumentBytes(subtask) == 0 {
 			break
 		}
 		if e.cfg.Parts == nil {
-			return nil, outcome.FailureOf(outcome.Limit, errors.New("the messages are too large for a worker that cannot upload chunks"), true)
+			return nil, permanentFailure(outcome.Limit, errors.New("the messages are too large for a worker that cannot upload chunks"))
 		}
-		if err := headroom.Check(int64(argumentBytes(s))); err != nil {
+		if err := headroom.Check(int64(argumentBytes(subtask))); err != nil {
 			return nil, runner.Blame(err)
 		}
-		arguments, err := proto.Marshal(&api.Work{Inputs: s.Work.Inputs, Encoded: s.Work.Encoded})
+		arguments, err := proto.Marshal(&api.Work{Inputs: subtask.Work.Inputs, Encoded: subtask.Work.Encoded})
 		if err != nil {
-			return nil, outcome.FailureOf(outcome.Internal, err, true)
+			return nil, permanentFailure(outcome.Internal, err)
 		}
-		m, parts := chunk.Split(arguments)
+		manifest, parts := chunk.Split(arguments)
 		chunks = append(chunks, parts...)
-		size -= argumentBytes(s)
-		s.Work.Inputs, s.Work.Encoded = nil, nil
-		s.Attached = &api.Attachments{Input: transfer.EncodeManifest(&m)}
-		s.Needs = kinds.WithLevel(s.Needs, kinds.ArgumentsLevel)
+		size -= argumentBytes(subtask)
+		subtask.Work.Inputs, subtask.Work.Encoded = nil, nil
+		subtask.Attached = &api.Attachments{Input: transfer.EncodeManifest(&manifest)}
+		subtask.Needs = kinds.WithLevel(subtask.Needs, kinds.ArgumentsLevel)
 	}
 	return chunks, nil
 }

@@ -20,16 +20,17 @@ import (
 // namespace, and moving large arguments into chunks.
 type forMethods struct{ cells *cellExecutor }
 
-// Bind implements program.Namespaces. It compiles the declarations in a child for cells, without
+// Bind implements program.Namespaces. description is a schema.Receiver, and the result a
+// schema.Binding, both as JSON. Bind compiles the declarations in a child for cells, without
 // touching the namespace that this child holds.
 func (m forMethods) Bind(ctx context.Context, items map[string][]byte, description []byte) ([]byte, error) {
 	answer, err := m.cells.check(ctx, &request{kind: bindFields, value: description, items: items})
-	var r bindRefusal
-	// Only a bindRefusal needs more work.
-	if err != nil || json.Unmarshal(answer, &r) != nil || r.Refusal == "" {
+	var refusal bindRefusal
+	isRefusal := err == nil && json.Unmarshal(answer, &refusal) == nil && refusal.Refusal != ""
+	if !isRefusal {
 		return answer, err
 	}
-	f := &outcome.Failure{Kind: outcome.Compile, Message: text.Clip(r.Refusal, maxRefusal), Advice: text.Clip(r.Advice, maxRefusal), Permanent: true}
+	f := &outcome.Failure{Kind: outcome.Compile, Message: text.Clip(refusal.Refusal, maxRefusal), Advice: text.Clip(refusal.Advice, maxRefusal), Permanent: true}
 	return nil, runner.TaskError{Failure: f}
 }
 
@@ -43,17 +44,17 @@ const maxRefusal = 2 << 10
 
 // bindReceiver is the child's side of Bind.
 func bindReceiver(items namespace.Items, description []byte) *response {
-	var r schema.Receiver
-	if err := json.Unmarshal(description, &r); err != nil {
-		return &response{failure: outcome.FailureOf(outcome.Invalid, err, true)}
+	var receiver schema.Receiver
+	if err := json.Unmarshal(description, &receiver); err != nil {
+		return &response{failure: permanentFailure(outcome.Invalid, err)}
 	}
-	binding, err := namespace.Bind(items, r)
-	if e, ok := errors.AsType[*schema.ReplacedError](err); ok {
-		advice := strings.Join(e.Replaced, "; ") + `; or remove the code that needs the old type with "farm remove"`
-		return answerOfBind(bindRefusal{Refusal: e.Error(), Advice: advice})
+	binding, err := namespace.Bind(items, receiver)
+	if replaced, ok := errors.AsType[*schema.ReplacedError](err); ok {
+		advice := strings.Join(replaced.Replaced, "; ") + `; or remove the code that needs the old type with "farm remove"`
+		return answerOfBind(bindRefusal{Refusal: replaced.Error(), Advice: advice})
 	}
 	if err != nil {
-		return &response{failure: outcome.FailureOf(outcome.Compile, err, true)}
+		return &response{failure: permanentFailure(outcome.Compile, err)}
 	}
 	return answerOfBind(binding)
 }

@@ -7,9 +7,9 @@ import (
 	"farm/internal/worker/internal/runner"
 )
 
-// childless is the execution of a cell for which no child can start, or whose child with the
+// failedExecution is the execution of a cell for which no child can start, or whose child with the
 // working copy has ended. It only reports that fault.
-type childless struct {
+type failedExecution struct {
 	executor *cellExecutor
 	err      error
 	attempt  runner.Attempt
@@ -17,23 +17,23 @@ type childless struct {
 }
 
 // Start implements agent.Execution.
-func (x *childless) Start(a *attempts.Attempt) {
-	e := x.executor
-	e.Begin(&x.attempt, a, x)
+func (f *failedExecution) Start(a *attempts.Attempt) {
+	e := f.executor
+	e.Begin(&f.attempt, a, f)
 	ctx, cancel := context.WithCancel(context.Background())
-	x.cancel = cancel
+	f.cancel = cancel
 	e.Go(func() {
 		defer cancel()
-		report := x.attempt.ReportError(ctx, x.err, nil)
+		report := f.attempt.ReportError(ctx, f.err, nil)
 		e.Agent.Lock()
 		defer e.Agent.Unlock()
-		x.attempt.End(report)
+		f.attempt.End(report)
 		e.Agent.Dispatch()
 	})
 }
 
 // Cancel implements agent.Execution.
-func (x *childless) Cancel() { x.cancel() }
+func (f *failedExecution) Cancel() { f.cancel() }
 
 // Discard implements agent.Execution.
-func (x *childless) Discard() { x.cancel() }
+func (f *failedExecution) Discard() { f.cancel() }

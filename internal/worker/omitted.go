@@ -32,30 +32,31 @@ func (e *cellExecutor) supplyValues(p *process, cr *childRequest, exchange func(
 	req := cr.request
 	// No exchange is open during a fetch, so End only returns the interruption.
 	interrupted := func() bool { return p.link.End() != subprocess.NotInterrupted }
-	var supplied map[string]bool
+	var supplied map[string]bool // by key; a child that asks twice could keep this loop going
 	for {
 		res := exchange()
 		if res.response == nil || len(res.response.neededValues) == 0 || res.interruption != subprocess.NotInterrupted {
 			return res
 		}
 		e.Budget.Release(res.response.reservedBytes)
+		// The child has loaded the namespace, so the next request brings only the needed values.
 		req.mode, req.delta = loadDelta, delta{}
-		req.items, req.large, req.omitted = nil, nil, nil
+		req.items, req.largeItems, req.omitted = nil, nil, nil
 		for _, name := range res.response.neededValues {
-			item := cr.bases[name.Key]
+			item := cr.largeItems[name.Key]
 			if item == nil || supplied[name.Key] {
 				return result{response: brokenChild(fmt.Errorf("the cell's process has made an invalid request for %.64q", name.Key))}
 			}
-			req.large = putItem(req.large, name.Key, item)
+			req.largeItems = putItem(req.largeItems, name.Key, item)
 			supplied = putItem(supplied, name.Key, true)
 		}
-		switch err := e.Agent.FetchItems(e.runContext, cr.attempt.Attempt, req.large, interrupted); {
+		switch err := e.Agent.FetchItems(e.runContext, cr.attempt.Attempt, req.largeItems, interrupted); {
 		case headroom.IsRefusal(err):
-			return p.lackMemory(err, false)
+			return p.failForMemory(err, beforeCode)
 		case transfer.IsLost(err):
-			res.response = &response{failure: outcome.FailureOf(outcome.Internal, err, true)}
+			res.response = &response{failure: permanentFailure(outcome.Internal, err)}
 			return res
-		case err != nil:
+		case err != nil: // the attempt was interrupted
 			return result{interruption: p.link.End()}
 		}
 	}

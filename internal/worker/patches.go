@@ -20,7 +20,7 @@ import (
 
 // itemPatch is the change of a large item.
 type itemPatch struct {
-	baseBytes int
+	baseBytes int // size of the base, which is the item before the change
 	edits     changes.Patch
 }
 
@@ -45,15 +45,15 @@ func readItemPatches(r *wire.Reader) map[string]itemPatch {
 	})
 }
 
-// usePatches replaces large items of the delta by their patches, unless a patch has most of the
-// item.
+// usePatches runs in the child. It replaces large items of the delta by their patches, unless a
+// patch has half of its item or more.
 func (resp *response) usePatches(patches map[string]changes.Patch) {
 	for key, edits := range patches {
 		size := len(resp.delta.Put[key])
 		baseBytes := size - edits.Growth()
 		if min(size, baseBytes) >= chunk.LargeBytes && edits.NewBytes() < size/2 {
 			delete(resp.delta.Put, key)
-			resp.patches = putItem(resp.patches, key, itemPatch{baseBytes, edits})
+			resp.patches = putItem(resp.patches, key, itemPatch{baseBytes: baseBytes, edits: edits})
 		}
 	}
 }
@@ -63,7 +63,7 @@ func (resp *response) usePatches(patches map[string]changes.Patch) {
 func (e *cellExecutor) fetchBases(p *process, cr *childRequest, resp *response) error {
 	var bases map[string]*attempts.LargeItem
 	for key := range resp.patches {
-		if base := cr.bases[key]; base != nil && base.Chunks() == nil {
+		if base := cr.largeItems[key]; base != nil && base.Chunks() == nil {
 			bases = putItem(bases, key, base)
 		}
 	}
@@ -74,22 +74,23 @@ func (e *cellExecutor) fetchBases(p *process, cr *childRequest, resp *response) 
 	return e.Agent.FetchItems(e.runContext, cr.attempt.Attempt, bases, interrupted)
 }
 
-// applyPatches sets the patched items of a response. If a patch is invalid, the response gets a
-// failure. The error is a *headroom.Error.
+// applyPatches applies the patches of a response, and puts the new items into resp.patched. If a
+// patch is invalid, the response gets a failure. The error is a *headroom.Error.
 func (e *cellExecutor) applyPatches(p *process, resp *response, cr *childRequest) error {
-	bases := cr.bases
-	var newChunks, newBytes int64 // estimated bytes
+	bases := cr.largeItems
+	var chunkBytes int64 // estimated size of the chunks that the patches change
+	var editBytes int64  // new bytes in the patches themselves
 	for key, patch := range resp.patches {
 		if base := bases[key]; base != nil {
-			newChunks += base.PatchBytes(patch.edits)
-			newBytes += int64(patch.edits.NewBytes())
+			chunkBytes += base.PatchBytes(patch.edits)
+			editBytes += int64(patch.edits.NewBytes())
 		}
 	}
-	resp.reservedBytes = p.link.ReserveMore(e.Budget, resp.reservedBytes, newChunks)
+	resp.reservedBytes = p.link.ReserveMore(e.Budget, resp.reservedBytes, chunkBytes)
 	if len(resp.patches) == 0 {
 		return nil
 	}
-	if err := cmp.Or(p.entry.Receive(newChunks+newBytes, newBytes), headroom.Check(newChunks)); err != nil {
+	if err := cmp.Or(p.budgetEntry.Receive(chunkBytes+editBytes, editBytes), headroom.Check(chunkBytes)); err != nil {
 		return err
 	}
 	for key, patch := range resp.patches {
@@ -106,7 +107,7 @@ func (e *cellExecutor) applyPatches(p *process, resp *response, cr *childRequest
 
 // changes returns all changes of the task's own namespace.
 func (resp *response) changes(cr *childRequest) attempts.ItemDelta {
-	d := attempts.ItemDelta{Put: resp.delta.Put, Delete: resp.delta.Delete, Cutting: cr.attempt.Cutting(), Bases: cr.bases}
+	d := attempts.ItemDelta{Put: resp.delta.Put, Delete: resp.delta.Delete, Cutting: cr.attempt.Cutting(), Bases: cr.largeItems}
 	for key, item := range resp.patched {
 		d.PutLarge(key, item)
 	}

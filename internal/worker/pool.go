@@ -16,6 +16,10 @@ import (
 	"farm/internal/worker/internal/subprocess"
 )
 
+// This file has the pool of child processes. startSpares asks for children, one goroutine
+// (startChildren) starts them, and each child then has a goroutine (serveChild) that runs its
+// requests until the child is retired.
+
 // child is a child process in the pool. The agent's lock guards all fields except executor,
 // process, requests and attempt.
 type child struct {
@@ -26,17 +30,35 @@ type child struct {
 
 	checking          bool // it is busy with a check of source
 	busy              bool
-	retired           bool
+	retired           bool                      // it has left the pool
 	holdsRare         bool                      // its namespace runs too rarely to be worth keeping
 	lastUse           uint64                    // position of its last attempt among all attempts of the worker; 0 if it is unused
 	declarationsHash  uint64                    // hash of the declarations that it loaded last
 	namespace         *attempts.CachedNamespace // the namespace that it holds, nil if none
 	contentID         uint64                    // CachedNamespace.Content of the items that it holds
-	held              int64                     // bytes, as measured after its last attempt
-	namespaceOverhead int64                     // extra memory that it gets for the held bytes
-	keeping
+	heldBytes         int64                     // memory for its namespace, as measured after its last attempt
+	namespaceOverhead int64                     // extra memory that it gets for the held bytes; see memory.go
+	workingCopyState
 
 	stopReading func() // stops the reading of products for its last attempt; can be nil
+}
+
+// childRequest is an attempt that a child must run, or a check of source.
+type childRequest struct {
+	attempt     *runner.Attempt // nil for a check
+	check       *sourceCheck    // nil for an attempt
+	request     *request
+	timeout     time.Duration
+	productsCtx context.Context // for reading the products of earlier jobs; nil outside a pipeline
+
+	heldBytes, namespaceOverhead int64           // of the child, for the namespace that it keeps
+	inStatefulProcess            bool            // the child has changes of earlier attempts that the items lack
+	hasStored                    bool            // the child has entered gcpace.Storing
+	highestLimit                 subprocess.Size // the greatest limit of the child during the request
+
+	cpuBefore      time.Duration                  // processor time of the child before the attempt
+	namespaceBytes int64                          // size of the namespace's items before the attempt
+	largeItems     map[string]*attempts.LargeItem // its large items at that time
 }
 
 const (
@@ -99,11 +121,10 @@ func (e *cellExecutor) startChildren(ctx context.Context) {
 // serveChild adds a child to the pool as soon as it is ready, and returns when the child
 // has ended.
 func (e *cellExecutor) serveChild(p *process) {
-	// A worker that stops kills the starting child instead of waiting for it. keep cancels that
-	// kill.
-	keep := context.AfterFunc(e.runContext, func() { _ = p.cmd.Process.Kill() })
+	// A worker that stops kills the starting child instead of waiting for it.
+	cancelKill := context.AfterFunc(e.runContext, func() { _ = p.cmd.Process.Kill() })
 	err := p.awaitReady(e.cfg.Limits)
-	keep()
+	cancelKill()
 	if err != nil {
 		e.startFailed(err)
 		return
@@ -111,14 +132,15 @@ func (e *cellExecutor) serveChild(p *process) {
 	c := &child{executor: e, process: p, requests: make(chan *childRequest, 1)}
 	e.Agent.Lock()
 	e.starting--
-	e.retryAt, e.startErr = time.Time{}, nil
+	e.retryAt, e.startErr = time.Time{}, nil // forgets the failed starts
 	e.stats.Started++
 	if e.isolation == "" {
 		e.setIsolation(p.denied)
 	}
 	e.children = append(e.children, c)
-	p.entry = e.Agent.Open(c)
-	p.link.Admit = func(bytes int64) error { return p.entry.Receive(0, bytes) }
+	p.budgetEntry = e.Agent.Open(c)
+	// The worker needs the memory for a large frame only while it decodes that frame.
+	p.link.Admit = func(bytes int64) error { return p.budgetEntry.Receive(0, bytes) }
 	if e.Closing() {
 		e.retire(c)
 	} else {
@@ -176,32 +198,32 @@ func (e *cellExecutor) serveRequests(c *child) {
 			e.runCheck(c, cr)
 			continue
 		}
-		a := cr.attempt
-		p.output.Begin(subprocess.OutputOf(e.Agent, a.Attempt))
-		res := c.followRefusal(cr, e.runAttempt(c, cr))
-		a.FurtherBegun = cr.request.furtherBegun(res)
-		a.Stdout, a.Stderr = p.output.End(res.death != nil)
-		a.Usage = e.inspect(c, cr, &res)
+		attempt := cr.attempt
+		p.output.Begin(subprocess.OutputOf(e.Agent, attempt.Attempt))
+		res := c.applyBudgetRefusal(cr, e.runAttempt(c, cr))
+		attempt.FurtherBegun = cr.request.furtherBegun(res)
+		attempt.Stdout, attempt.Stderr = p.output.End(res.death != nil)
+		attempt.Usage = e.measureAndCheckMemory(c, cr, &res)
 		e.finish(c, cr, res)
 	}
 	p.kill()
 	p.close()
 }
 
-// inspect returns the usage of the request that has just ended. It records in res whether the child
-// has exceeded its memory, or has become too large for further requests.
-func (e *cellExecutor) inspect(c *child, cr *childRequest, res *result) *api.Usage {
+// measureAndCheckMemory returns the usage of the request that has just ended. It records in res
+// whether the child has exceeded its memory, or has become too large for further requests.
+func (e *cellExecutor) measureAndCheckMemory(c *child, cr *childRequest, res *result) *api.Usage {
 	p := c.process
 	usage := p.measure(cr)
-	res.exceeded = p.meter.Exceeded()
+	res.exceededMemory = p.meter.Exceeded()
 	if res.death != nil || res.response == nil {
 		return usage
 	}
-	stored := cr.request.stored + int64(res.response.changedBytes()) // the namespace is no larger before or after the attempt
-	res.namespaceOverhead = subprocess.NamespaceOverhead(res.response.held, e.maxOverhead(stored))
-	res.bloated = c.isBloated(cr.request.allotment, res.response.held, stored)
+	stored := cr.request.storedBytes + int64(res.response.changedBytes()) // the namespace is no larger before or after the attempt
+	res.namespaceOverhead = subprocess.NamespaceOverhead(res.response.heldBytes, e.maxOverhead(stored))
+	res.bloated = c.isBloated(cr.request.allotment, res.response.heldBytes, stored)
 	// A stateful process must encode its changes before it is replaced.
-	if res.exceeded || (res.bloated && !res.response.keeps) {
+	if res.exceededMemory || (res.bloated && !res.response.keepsChanges) {
 		res.response.retireChild = true
 		p.kill() // its memory must be free before the next attempt books it
 	}
@@ -220,10 +242,10 @@ func (e *cellExecutor) occupy(c *child) {
 func (e *cellExecutor) release(c *child, res result) {
 	c.process.link.Reset()
 	c.busy, c.checking = false, false
-	c.process.entry.Release(c.process.meter.IdlePrivate())
+	c.process.budgetEntry.Release(c.process.meter.IdlePrivate())
 	asksToRetire := res.response != nil && res.response.retireChild
 	if c.retired {
-		c.process.entry.Close()
+		c.process.budgetEntry.Close()
 	}
 	if res.death != nil || asksToRetire || c.process.meter.Exceeded() {
 		e.retire(c)
@@ -232,20 +254,21 @@ func (e *cellExecutor) release(c *child, res result) {
 
 // runAttempt fetches what an attempt lacks, and runs it.
 func (e *cellExecutor) runAttempt(c *child, cr *childRequest) result {
-	p, a := c.process, cr.attempt
-	exchange := func() result { return c.exchange(cr, a.SendProgress) }
-	p.checkpoints = subprocess.Relay{Agent: e.Agent, Attempt: a.Attempt}
+	p, attempt := c.process, cr.attempt
+	exchange := func() result { return c.exchange(cr, attempt.SendProgress) }
+	p.checkpoints = subprocess.Relay{Agent: e.Agent, Attempt: attempt.Attempt}
 	defer func() { p.checkpoints = subprocess.Relay{} }()
-	switch res, ready := e.fetchInputs(p, cr); {
-	case !ready:
+	if res, ready := e.fetchInputs(p, cr); !ready {
 		return res
-	case a.Shared != nil: // a transaction
-		return e.runShared(p, cr, exchange)
+	}
+	if attempt.Shared != nil {
+		return e.runTransaction(p, cr, exchange)
 	}
 	res := e.supplyValues(p, cr, exchange)
 	if !succeededInChild(res) {
 		return res
 	}
+	// The child may have sent patches in place of large items (patches.go).
 	err := e.fetchBases(p, cr, res.response)
 	if err == nil {
 		err = e.applyPatches(p, res.response, cr)
@@ -255,7 +278,7 @@ func (e *cellExecutor) runAttempt(c *child, cr *childRequest) result {
 	}
 	e.Budget.Release(res.response.reservedBytes)
 	if headroom.IsRefusal(err) {
-		return p.lackMemory(err, true)
+		return p.failForMemory(err, afterCode)
 	}
 	failed := &response{failure: outcome.FailureOf(outcome.Internal, err, transfer.IsLost(err))}
 	failed.retireChild = true // it has changes that no report will have
@@ -272,7 +295,7 @@ func (e *cellExecutor) retire(c *child) {
 	e.stats.Died++
 	c.namespace = nil
 	if !c.busy {
-		c.process.entry.Close()
+		c.process.budgetEntry.Close()
 	}
 	if i := slices.Index(e.children, c); i >= 0 {
 		e.children = slices.Delete(e.children, i, i+1)

@@ -35,41 +35,42 @@ type process struct {
 	cmd            *exec.Cmd
 	death          *subprocess.Death // nil while the process lives
 	link           *subprocess.Link
-	places         round.Pipe // lets requests leave out a group that the child knows
+	placePipe      round.Pipe // lets requests leave out a group that the child knows
 	output         *subprocess.Output
 	reader         *procfs.Reader // nil before awaitReady, as is meter
 	meter          *subprocess.Meter
-	entry          *agent.Entry                    // nil outside the pool
+	budgetEntry    *agent.Entry                    // in the agent's memory budget; nil outside the pool
 	inherited      procfs.Inheritance              // tells the child's peak memory from an inherited one
 	processors     int                             // of an attempt that asks for none
 	kernelLimit    int64                           // bytes that the child can map
 	limit          atomic.Pointer[subprocess.Size] // beyond which the worker kills the child; nil before the limits of a request are set
-	grace          time.Duration
-	maxResponse    uint32          // maximum size of a response in bytes
-	responseMemory *outcome.Budget // memory for large responses
-	denied         []string        // confinement measures that the system denied, as "name: reason"
-	killsBefore    uint64          // result of memoryKills at the start
-	buf            []byte
-	gather         frame.Gather
-	checkpoints    subprocess.Relay
-	enterPhase     func(body []byte) error // answers framePhase
+	grace          time.Duration                   // see Limits.Grace
+	maxResponse    uint32                          // maximum size of a response in bytes
+	responseMemory *outcome.Budget                 // memory for large responses
+	denied         []string                        // confinement measures that the system denied, as "name: reason"
+	killsBefore    uint64                          // result of memoryKills at the start
+	buf            []byte                          // reused for the frames of requests
+	gather         frame.Gather                    // lets a frame refer to large arguments instead of copying them
+	checkpoints    subprocess.Relay                // passes the checkpoints of the running attempt to the leader
+	enterPhase     func(body []byte) error         // answers framePhase
 
 	traceCut atomic.Bool // the worker has killed it during the stack trace of a crash
 }
 
-// memoryKills is a variable, so that tests can count a kill.
+// memoryKills returns the kernel's count of its kills for lack of memory. It is a variable, so that
+// tests can count a kill.
 var memoryKills = confine.MemoryKills
 
-// startProcess starts a child. The calling thread must live as long as the child. The argument last
+// startProcess starts a child. The calling thread must live as long as the child. lastFD
 // is the highest descriptor that the child would inherit. The child gets only its pipes, and the
 // others are closed.
-func startProcess(command []string, l Limits, last int) (*process, error) {
-	p := &process{grace: l.Grace, maxResponse: uint32(maxResponse + l.DeltaBytes)}
+func startProcess(command []string, limits Limits, lastFD int) (*process, error) {
+	p := &process{grace: limits.Grace, maxResponse: uint32(maxResponse + limits.DeltaBytes)}
 	p.processors = runtime.GOMAXPROCS(0)
-	p.kernelLimit = p.mappable(allotment{}, l)
+	p.kernelLimit = p.mappable(allotment{}, limits)
 	p.cmd = exec.Command(command[0], command[1:]...)
-	p.cmd.Env = childEnvironment(l)
-	p.cmd.ExtraFiles = make([]*os.File, last-requestFD+1) // nil entries are closed in the child
+	p.cmd.Env = childEnvironment(limits)
+	p.cmd.ExtraFiles = make([]*os.File, lastFD-requestFD+1) // nil entries are closed in the child
 	p.cmd.SysProcAttr = confine.ChildAttr()
 	p.cmd.Dir = "/"
 	release, err := zones.Share(p.cmd)
@@ -77,7 +78,7 @@ func startProcess(command []string, l Limits, last int) (*process, error) {
 		return nil, err
 	}
 	defer release()
-	pipes, err := subprocess.NewPipes(max(l.waiterOutputBytes, l.OutputBytes))
+	pipes, err := subprocess.NewPipes(max(limits.waiterOutputBytes, limits.OutputBytes))
 	if err != nil {
 		return nil, err
 	}
@@ -85,7 +86,7 @@ func startProcess(command []string, l Limits, last int) (*process, error) {
 	p.cmd.ExtraFiles[0], p.cmd.ExtraFiles[responseFD-requestFD] = pipes.Requests, pipes.Responses
 	p.cmd.Stdout, p.cmd.Stderr = pipes.Stdout, pipes.Stderr
 	p.output.OnLongTrace = p.cutTrace
-	p.output.Begin(func(bool, int64, []byte) {}) // the output explains a failed start
+	p.output.Begin(sendNoOutput) // the collected output explains a failed start
 	if err := pipes.Started(p.cmd.Start()); err != nil {
 		return nil, err
 	}
@@ -93,41 +94,50 @@ func startProcess(command []string, l Limits, last int) (*process, error) {
 	return p, nil
 }
 
+// sendNoOutput is the subprocess.OutputFunc for output that no client receives.
+func sendNoOutput(bool, int64, []byte) {}
+
 // childEnvironment returns the complete environment of a child. With TZ, cells see the same
 // time zone on every worker. With GOTRACEBACK, a crashing runtime reports the reason
 // without the stacks of the engine. GOMAXPROCS passes on the number of processors, which
 // the runtime would otherwise read from files. With MALLOC_ARENA_MAX, the C library
 // reserves no memory for each thread.
-func childEnvironment(l Limits) []string {
+func childEnvironment(limits Limits) []string {
 	return []string{
-		fmt.Sprintf("%s=%d,%d,%d,%d,%d", childEnv, l.MemoryBytes, l.StackBytes, l.ValueBytes, l.DeltaBytes, l.memoryCeiling),
+		fmt.Sprintf("%s=%d,%d,%d,%d,%d", childEnv, limits.MemoryBytes, limits.StackBytes, limits.ValueBytes, limits.DeltaBytes, limits.memoryCeiling),
 		"TZ=UTC", "GOTRACEBACK=none", fmt.Sprint("GOMAXPROCS=", runtime.GOMAXPROCS(0)),
 		"MALLOC_ARENA_MAX=1", threadstack.Setting, gcpace.Setting,
 	}
 }
 
+// Arguments of subprocess.Output.End.
+const (
+	childLives   = false
+	childHasDied = true
+)
+
 // awaitReady waits until the child accepts requests. After an error, the process has ended.
-func (p *process) awaitReady(l Limits) error {
+func (p *process) awaitReady(limits Limits) error {
 	p.killsBefore = memoryKills()
 	p.reader, _ = procfs.Open(p.cmd.Process.Pid) // cells also run on systems that do not show their memory
 	p.meter = subprocess.NewMeter(p.reader)
 	confine.LowerPriority(p.cmd.Process)
-	err := p.readReady(l.StartTimeout)
+	err := p.readReady(limits.StartTimeout)
 	if err == nil {
-		p.output.End(false)
+		p.output.End(childLives)
 		p.meter.Ready()
 		return nil
 	}
-	d := p.connectionLost(err)
-	_, stderr := p.output.End(true)
+	death := p.connectionLost(err)
+	_, stderr := p.output.End(childHasDied)
 	p.close()
-	f := d.Describe(cellSubject, l.MemoryBytes, l.StackBytes)
-	if f.Kind == outcome.Exit || d.Panicked() {
-		return initializationError(d.Status.ExitStatus(), stderr.Kept)
+	failure := death.Describe(cellSubject, limits.MemoryBytes, limits.StackBytes)
+	if failure.Kind == outcome.Exit || death.Panicked() {
+		return initializationError(death.Status.ExitStatus(), stderr.Kept)
 	}
-	err = fmt.Errorf("worker: the process is not ready: %w (%s)", err, f.Text())
-	if f.Kind == outcome.Memory || d.Killed() {
-		return runner.Passing(err)
+	err = fmt.Errorf("worker: the process is not ready: %w (%s)", err, failure.Text())
+	if failure.Kind == outcome.Memory || death.Killed() {
+		return runner.Passing(err) // the next start can succeed
 	}
 	return err
 }
@@ -146,40 +156,45 @@ func initializationError(status int, stderr []byte) error {
 
 func (p *process) readReady(timeout time.Duration) error {
 	p.link.SetDeadline(time.Now().Add(timeout))
-	t, body, _, err := p.link.Read(maxResponse, nil)
+	frameType, body, _, err := p.link.Read(maxResponse, nil)
 	if err != nil {
 		return err
 	}
 	r := wire.NewReader(body)
 	p.denied = frame.ReadStrings(r)
-	if t != frameReady || r.Done() != nil {
+	if frameType != frameReady || r.Done() != nil {
 		return frame.ErrInvalid
 	}
 	return nil
 }
 
 // result is the result of an exchange: a response or the death of the child. It has neither
-// if the exchange was interrupted before it began. unsent means that the child was already
-// dead, so that the attempt has not started.
+// if the exchange was interrupted before it began.
 type result struct {
 	response          *response
 	death             *subprocess.Death
-	unsent            bool
+	unsent            bool  // the child was already dead, so the attempt has not started
 	answered          bool  // the child has responded, so it has loaded the namespace of the request
-	exceeded          bool  // the attempt has used too much memory
+	exceededMemory    bool  // the attempt has used too much memory
 	namespaceOverhead int64 // that the child needs after the attempt
 	bloated           bool  // the child has so much memory that it must be replaced
 	interruption      subprocess.Interruption
-	shortage          error // the *headroom.Error that has caused the failure of the response
-	ran               bool  // the code had begun before the shortage
+	memoryErr         error // the *headroom.Error that has caused the failure of the response
+	ran               bool  // the code had begun before memoryErr
 }
 
-// lackMemory ends the child, because the worker has no memory for the values that the child needs
-// or sends.
-func (p *process) lackMemory(err error, ran bool) result {
+// Arguments of failForMemory, which tell whether the task's code has begun.
+const (
+	beforeCode = false
+	afterCode  = true
+)
+
+// failForMemory ends the child, because the worker has no memory for the values that the child
+// needs or sends.
+func (p *process) failForMemory(err error, ran bool) result {
 	p.kill()
 	resp := &response{failure: runner.Blame(err), retireChild: true}
-	return result{response: resp, shortage: err, ran: ran, interruption: p.link.End()}
+	return result{response: resp, memoryErr: err, ran: ran, interruption: p.link.End()}
 }
 
 // exchange sends a request and waits for the response. If there is none within the timeout,
@@ -189,14 +204,16 @@ func (p *process) lackMemory(err error, ran bool) result {
 func (p *process) exchange(req *request, timeout time.Duration, progress func(body []byte) error) (res result) {
 	b, err := subprocess.StartRequest(p.buf, frameRequest, req.valueBytes())
 	if err != nil {
-		return p.lackMemory(err, false)
+		return p.failForMemory(err, beforeCode)
 	}
-	req.place, req.announced = p.places.Shorten(req.place), 0
+	req.place = p.placePipe.Shorten(req.place)
+	req.announcedMessages = 0
 	defer p.gather.Reset()
 	b = req.append(b, &p.gather)
 	parts, err := p.gather.End(b, 0)
 	if err != nil {
-		return result{response: &response{retireChild: true, failure: &outcome.Failure{Kind: outcome.Limit, Message: "the task with its namespace is too large: " + err.Error(), Permanent: true}}}
+		failure := &outcome.Failure{Kind: outcome.Limit, Message: "the task with its namespace is too large: " + err.Error(), Permanent: true}
+		return result{response: &response{retireChild: true, failure: failure}}
 	}
 	p.buf = b
 	if cap(b) > frame.MaxKeptBuffer {
@@ -205,11 +222,12 @@ func (p *process) exchange(req *request, timeout time.Duration, progress func(bo
 	if r := p.link.Begin(req.timeLimit(timeout)); r != subprocess.NotInterrupted {
 		return result{interruption: r}
 	}
-	req.place = p.places.Pass(req.place)
-	if len(req.further) > 0 {
+	req.place = p.placePipe.Pass(req.place) // records that the child gets this group
+	if len(req.furtherMessages) > 0 {
 		p.output.Hold(protocol.DirectMessagesTime)
 	}
-	if n, err := p.writeRequest(req.large, parts); err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
+	// If the deadline passes during the write, the loop below handles that.
+	if n, err := p.writeRequest(req.largeItems, parts); err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
 		return result{death: p.connectionLost(err), unsent: n == 0, interruption: p.link.End()}
 	}
 	defer func() {
@@ -218,22 +236,23 @@ func (p *process) exchange(req *request, timeout time.Duration, progress func(bo
 			res.response.retireChild = true
 		}
 	}()
-	asked := false // whether the worker has asked the child to stop
+	hasAskedToStop := false
 	for {
 		resp, err := p.awaitResponse(req, progress)
 		switch {
 		case err == nil:
 			p.meter.Allocated(resp.allocated)
-			resp.retireChild = resp.retireChild || asked // the child may still receive the cancellation
-			return p.receive(resp)
+			resp.retireChild = resp.retireChild || hasAskedToStop // the child may still receive the cancellation
+			return p.receiveLargeItems(resp)
 		case headroom.IsRefusal(err):
-			return p.lackMemory(err, true)
+			return p.failForMemory(err, afterCode)
 		case !errors.Is(err, os.ErrDeadlineExceeded):
 			return result{death: p.connectionLost(err), interruption: p.link.End()}
-		case asked || p.link.Expired() == subprocess.Discarded:
+		case hasAskedToStop || p.link.Expired() == subprocess.Discarded:
 			return result{death: p.kill(), interruption: p.link.End()}
 		}
-		asked = true
+		// The timeout has passed, or the leader has stopped the attempt.
+		hasAskedToStop = true
 		p.requestStop()
 	}
 }
@@ -248,11 +267,11 @@ func (p *process) requestStop() {
 // awaitResponse reads frames up to the response.
 func (p *process) awaitResponse(req *request, progress func(body []byte) error) (*response, error) {
 	for {
-		t, body, reserved, err := p.link.Read(p.maxResponse, p.responseMemory)
+		frameType, body, reserved, err := p.link.Read(p.maxResponse, p.responseMemory)
 		if err != nil {
 			return nil, err
 		}
-		if t == frameResponse {
+		if frameType == frameResponse {
 			resp, err := readResponse(body)
 			resp.reservedBytes = reserved
 			if err != nil {
@@ -261,7 +280,7 @@ func (p *process) awaitResponse(req *request, progress func(body []byte) error) 
 			return resp, err
 		}
 		p.responseMemory.Release(reserved)
-		switch t {
+		switch frameType {
 		case frameNextInput:
 			p.link.NextInput()
 		case frameNextDirectMessage:
@@ -290,9 +309,10 @@ func (p *process) awaitResponse(req *request, progress func(body []byte) error) 
 // Otherwise it has broken the protocol, and is killed.
 func (p *process) connectionLost(err error) *subprocess.Death {
 	ended := subprocess.HasEnded(p.cmd.Process.Pid, err)
-	d := p.kill()
-	d.BrokeProtocol, d.MemoryKill = !ended, memoryKills() > p.killsBefore
-	return d
+	death := p.kill()
+	death.BrokeProtocol = !ended
+	death.MemoryKill = memoryKills() > p.killsBefore
+	return death
 }
 
 // kill kills the child and its process group, and waits for its end. It signals the group
@@ -305,7 +325,7 @@ func (p *process) kill() *subprocess.Death {
 	_ = syscall.Kill(-p.cmd.Process.Pid, syscall.SIGKILL)
 	_ = p.cmd.Process.Kill()
 	err := p.cmd.Wait()
-	p.death = p.reaped(err, peak)
+	p.death = p.deathOf(err, peak)
 	p.death.CrashMessage = p.output.CrashMessage()
 	p.death.TraceCut = p.traceCut.Load()
 	return p.death
@@ -317,22 +337,22 @@ func (p *process) cutTrace() {
 	_ = p.cmd.Process.Kill() // it may have ended
 }
 
-// reaped returns the death of the child, without its crash message. err is the result of waiting
-// for it. peak is its peak before the worker killed it, or 0 if it had already died.
-func (p *process) reaped(err error, peak int64) *subprocess.Death {
-	d, state := &subprocess.Death{}, p.cmd.ProcessState
+// deathOf returns the death of the child, without its crash message. err is the result of waiting
+// for it. peak is its peak memory before the worker killed it, or 0 if it had already died.
+func (p *process) deathOf(err error, peak int64) *subprocess.Death {
+	death, state := &subprocess.Death{}, p.cmd.ProcessState
 	if state == nil {
 		if _, exited := errors.AsType[*exec.ExitError](err); !exited {
-			d.StatusError = err
+			death.StatusError = err
 		}
-		return d
+		return death
 	}
-	d.Status, _ = state.Sys().(syscall.WaitStatus)
-	d.CPU, d.Peak = state.UserTime()+state.SystemTime(), peak
+	death.Status, _ = state.Sys().(syscall.WaitStatus)
+	death.CPU, death.Peak = state.UserTime()+state.SystemTime(), peak
 	if used, ok := state.SysUsage().(*syscall.Rusage); ok && peak == 0 {
-		d.Peak = p.inherited.FinalPeak(used)
+		death.Peak = p.inherited.FinalPeak(used)
 	}
-	return d
+	return death
 }
 
 // close releases the resources of a dead child.

@@ -59,8 +59,9 @@ func readDelta(r *wire.Reader) delta {
 
 func appendItemNames(b []byte, list []namespace.ItemName) []byte {
 	b = wire.AppendUint(b, uint64(len(list)))
-	for _, x := range list {
-		b = wire.AppendString(wire.AppendString(b, x.Namespace), x.Key)
+	for _, name := range list {
+		b = wire.AppendString(b, name.Namespace)
+		b = wire.AppendString(b, name.Key)
 	}
 	return b
 }
@@ -95,39 +96,39 @@ const (
 
 // request asks a child to run an attempt, or to check code.
 type request struct {
-	kind  requestKind
-	mode  loadMode
-	items map[string][]byte
-	delta delta
-	large map[string]*attempts.LargeItem // further items of delta, which precede the frame
+	kind       requestKind
+	mode       loadMode
+	items      map[string][]byte              // the namespace, for loadAll and bindFields
+	delta      delta                          // for loadDelta
+	largeItems map[string]*attempts.LargeItem // further items of delta, which precede the frame
 
 	mayPatch    bool // the worker has the large items, so a response can have patches
-	omitsJSON   bool // as in changes.Storing
+	omitsJSON   bool // the receivers of messages need no JSON of the arguments; see changes.Storing
 	mayKeep     bool // the changes can stay in the engine without being encoded
-	mustCollect bool // if they do, the child collects its garbage, and measures itself
+	mustCollect bool // with mayKeep: the child collects its garbage, and measures itself
 
 	receivers []string // the structs whose deployed methods the namespace runs
 
-	imports namespace.Imports
+	imports namespace.Imports    // the other namespaces of a transaction
 	omitted []namespace.ItemName // large variables of which items, delta and imports have only the beginning
 
-	allotment allotment
-	heapGoal  int64               // memory limit of the Go runtime
-	stored    int64               // size of the namespaces, in bytes
-	units     map[string][]string // units of counted resources
+	allotment   allotment
+	heapGoal    int64               // memory limit of the Go runtime
+	storedBytes int64               // size of the namespaces, in bytes
+	units       map[string][]string // units of counted resources
 
-	task        string
-	namespace   string // empty if the namespace is private
-	attempt     uint32
-	job         string
-	subtaskBase string // replaces task in the IDs of subtasks; usually empty
-	runAt       int64  // time at which a user has run the task's schedule, or 0
-	place       round.Place
-	args        map[string]string
-	files       map[string][]byte
-	results     map[string][]byte // results of the tasks on which this one depends: JSON by task ID
-	resultTypes map[string]string // as in api.Dependency, by task ID
-	missing     map[string][]byte // reasons why such a task has no result, by task ID
+	task           string
+	namespace      string // empty if the namespace is private
+	attempt        uint32
+	job            string
+	subtaskBase    string      // replaces task in the IDs of subtasks; usually empty
+	runAt          int64       // time at which a user has run the task's schedule, or 0
+	place          round.Place // round, position and group, for a task of a step
+	args           map[string]string
+	files          map[string][]byte
+	results        map[string][]byte // results of the tasks on which this one depends: JSON by task ID
+	resultTypes    map[string]string // as in api.Dependency, by task ID
+	missingResults map[string][]byte // reasons why such a task has no result, by task ID
 
 	source string
 	call   string
@@ -136,13 +137,13 @@ type request struct {
 	// them, and their type.
 	encoded       [][]byte
 	inputType     string
-	first         uint64 // position of the first input among all inputs of the job
-	message       bool   // the inputs are the arguments of one call
-	trial         bool   // a large batch that may get only mapjob.TrialTime; not sent
+	firstInput    uint64 // position of the first input among all inputs of the job
+	isMessage     bool   // the inputs are the arguments of one call
+	isTrial       bool   // a large batch that may get only mapjob.TrialTime; not sent
 	forFold       bool   // the results will be inputs of a fold
-	fit           bool   // no map has fitted the inputs to the function
+	fitInputs     bool   // adapt the JSON of the inputs to the function's types; see namespace.Run.Fit
 	strict        bool   // refuse JSON with fields that a type does not have
-	fold          bool   // this is a fold: load the source only if the namespace does not contain it
+	isFold        bool   // this is a fold: load the source only if the namespace does not contain it
 	engine        string // engine for the source and the call; a fold uses it only in an empty namespace
 	defaultEngine string // see api.Work.DefaultEngine
 
@@ -150,11 +151,11 @@ type request struct {
 
 	yieldAfter time.Duration // time after which a batch starts no further input; 0: never
 
-	further   []directMessage // further messages that the child may run in this exchange
-	announced int             // how many of them the child has announced; not sent
+	furtherMessages   []directMessage // further messages that the child may run in this exchange
+	announcedMessages int             // how many of them the child has announced; not sent
 
-	set   string // name of the variable to set to value, instead of running source
-	value []byte
+	setVariable string // name of the variable to set to value, instead of running source
+	value       []byte // JSON for setVariable, or the argument of checkJob and bindFields
 }
 
 // valueBytes returns the size of the values in the frame of the request.
@@ -175,7 +176,7 @@ func (req *request) smallItemBytes() int {
 // itemBytes returns the size of all items that the child gets with the request.
 func (req *request) itemBytes() int64 {
 	n := req.smallItemBytes()
-	for _, item := range req.large {
+	for _, item := range req.largeItems {
 		n += item.Size()
 	}
 	return int64(n)
@@ -183,6 +184,7 @@ func (req *request) itemBytes() int64 {
 
 func itemBytes(items map[string][]byte) int { return namespace.Delta{Put: items}.Size() }
 
+// append encodes a request. It writes the fields in the order in which readRequest reads them.
 func (req *request) append(b []byte, g *frame.Gather) []byte {
 	b = append(b, byte(req.kind), byte(req.mode))
 	switch {
@@ -191,39 +193,52 @@ func (req *request) append(b []byte, g *frame.Gather) []byte {
 	case req.mode == loadDelta:
 		b = req.delta.append(b)
 	}
-	b = wire.AppendUint(appendItemNames(b, req.omitted), uint64(len(req.imports)))
+	b = appendItemNames(b, req.omitted)
+	b = wire.AppendUint(b, uint64(len(req.imports)))
 	for name, items := range req.imports {
-		b = frame.AppendItems(wire.AppendString(b, name), items)
+		b = wire.AppendString(b, name)
+		b = frame.AppendItems(b, items)
 	}
 	b = wire.AppendString(b, req.task)
 	b = wire.AppendString(b, req.namespace)
 	b = wire.AppendUint(b, uint64(req.attempt))
 	b = wire.AppendString(b, req.job)
-	b = wire.AppendInt(wire.AppendString(b, req.subtaskBase), req.runAt)
+	b = wire.AppendString(b, req.subtaskBase)
+	b = wire.AppendInt(b, req.runAt)
 	b = req.place.Append(b)
 	b = frame.AppendMap(b, req.args, wire.AppendString)
 	b = frame.AppendItems(b, req.files)
 	b = wire.AppendString(b, req.source)
 	b = wire.AppendString(b, req.call)
 	b = frame.AppendBlobs(b, req.inputs)
-	b = wire.AppendUint(b, req.first)
-	b = wire.AppendBool(wire.AppendBool(b, req.fold), req.message)
-	b = wire.AppendString(b, req.set)
+	b = wire.AppendUint(b, req.firstInput)
+	b = wire.AppendBool(b, req.isFold)
+	b = wire.AppendBool(b, req.isMessage)
+	b = wire.AppendString(b, req.setVariable)
 	b = wire.AppendBytes(b, req.value)
-	b = wire.AppendString(wire.AppendString(b, req.engine), req.defaultEngine)
-	b = wire.AppendBool(wire.AppendBool(b, req.forFold), req.strict)
-	b = wire.AppendBool(b, req.fit)
+	b = wire.AppendString(b, req.engine)
+	b = wire.AppendString(b, req.defaultEngine)
+	b = wire.AppendBool(b, req.forFold)
+	b = wire.AppendBool(b, req.strict)
+	b = wire.AppendBool(b, req.fitInputs)
 	b = wire.AppendInt(b, int64(req.yieldAfter))
-	b = wire.AppendString(g.AppendBlobs(b, req.encoded), req.inputType)
-	b = wire.AppendInt(wire.AppendInt(b, int64(req.allotment.cpus)), req.allotment.memory)
-	b = wire.AppendBool(wire.AppendInt(wire.AppendInt(b, req.heapGoal), req.stored), req.mayPatch)
+	b = g.AppendBlobs(b, req.encoded)
+	b = wire.AppendString(b, req.inputType)
+	b = wire.AppendInt(b, int64(req.allotment.cpus))
+	b = wire.AppendInt(b, req.allotment.memory)
+	b = wire.AppendInt(b, req.heapGoal)
+	b = wire.AppendInt(b, req.storedBytes)
+	b = wire.AppendBool(b, req.mayPatch)
 	b = wire.AppendBool(b, req.mayKeep)
 	b = wire.AppendBool(b, req.mustCollect)
 	b = wire.AppendBool(b, req.omitsJSON)
-	b = appendDirectMessages(frame.AppendStrings(b, req.receivers), req.further, g)
-	b = frame.AppendMap(req.stage.Append(b), req.units, frame.AppendStrings)
+	b = frame.AppendStrings(b, req.receivers)
+	b = appendDirectMessages(b, req.furtherMessages, g)
+	b = req.stage.Append(b)
+	b = frame.AppendMap(b, req.units, frame.AppendStrings)
 	b = frame.AppendMap(b, req.resultTypes, wire.AppendString)
-	return frame.AppendItems(frame.AppendItems(b, req.results), req.missing)
+	b = frame.AppendItems(b, req.results)
+	return frame.AppendItems(b, req.missingResults)
 }
 
 func readRequest(body []byte) (*request, error) {
@@ -242,91 +257,106 @@ func readRequest(body []byte) (*request, error) {
 	req.place = round.Read(r)
 	req.args = frame.ReadMap(r, r.String)
 	req.files = frame.ReadItems(r)
-	req.source, req.call, req.inputs, req.first = r.String(), r.String(), frame.ReadBlobs(r), r.Uint()
-	req.fold, req.message, req.set, req.value = r.Bool(), r.Bool(), r.String(), r.Bytes()
+	req.source, req.call, req.inputs, req.firstInput = r.String(), r.String(), frame.ReadBlobs(r), r.Uint()
+	req.isFold, req.isMessage, req.setVariable, req.value = r.Bool(), r.Bool(), r.String(), r.Bytes()
 	req.engine, req.defaultEngine = r.String(), r.String()
-	req.forFold, req.strict, req.fit = r.Bool(), r.Bool(), r.Bool()
+	req.forFold, req.strict, req.fitInputs = r.Bool(), r.Bool(), r.Bool()
 	req.yieldAfter = time.Duration(r.Int())
 	req.encoded, req.inputType = frame.ReadBlobs(r), r.String()
-	req.allotment = allotment{int(r.Int()), r.Int()}
-	req.heapGoal, req.stored, req.mayPatch = r.Int(), r.Int(), r.Bool()
+	req.allotment = allotment{cpus: int(r.Int()), memory: r.Int()}
+	req.heapGoal, req.storedBytes, req.mayPatch = r.Int(), r.Int(), r.Bool()
 	req.mayKeep = r.Bool()
 	req.mustCollect = r.Bool()
 	req.omitsJSON = r.Bool()
-	req.receivers, req.further = frame.ReadStrings(r), readDirectMessages(r)
+	req.receivers, req.furtherMessages = frame.ReadStrings(r), readDirectMessages(r)
 	req.stage = arguments.ReadStage(r)
 	req.units = frame.ReadMap(r, func() []string { return frame.ReadStrings(r) })
 	req.resultTypes = frame.ReadMap(r, r.String)
-	req.results, req.missing = frame.ReadItems(r), frame.ReadItems(r)
+	req.results, req.missingResults = frame.ReadItems(r), frame.ReadItems(r)
 	return req, r.Done()
 }
 
 // response contains the result of an attempt. After a failure, only the first group of
 // fields and those about results have a meaning.
 type response struct {
-	failure     *outcome.Failure
-	retireChild bool               // the child must not be used again
-	allocated   int64              // bytes that the child has allocated for the request
-	held        int64              // memory that the child has measured for its namespace
-	condition   nsimport.Condition // for what the code waits, and its use of channels
-	whole       []changes.Whole    // large variables that were loaded or stored as a whole
-	keeps       bool               // the child has changes that it has not encoded
-	mustEncode  bool               // the code has not started, because it needs these changes encoded
+	failure      *outcome.Failure
+	retireChild  bool               // the child must not be used again
+	allocated    int64              // bytes that the child has allocated for the request
+	heldBytes    int64              // memory that the child has measured for its namespace
+	condition    nsimport.Condition // for what the code waits, and its use of channels
+	slowSteps    []changes.Whole    // large variables that were loaded or stored as a whole
+	keepsChanges bool               // the child has changes that it has not encoded
+	mustEncode   bool               // the code has not started, because it needs these changes encoded
 	// The code has not started because it lacks these namespaces or large values.
 	neededImports []string
 	neededValues  []namespace.ItemName
 
-	value        []byte // JSON
-	valueMissing string // reason why the value is omitted
-	valueShown   []byte // shortened form of an omitted value
-	valueType    string
-	results      outcome.Results // of the calls
-	delta        delta
-	patches      map[string]itemPatch       // further changed items
-	following    []itemSize                 // further items of delta, which follow the frame
-	imported     map[string]namespace.Delta // changes of imported namespaces
-	submitted    [][]byte                   // submitted tasks, as encoded api.Submit messages
-	votesToStop  bool
-	skipsLast    bool // the last announced direct message has not begun, because it lacks something
+	value         []byte // JSON
+	valueMissing  string // reason why the value is omitted
+	valueShown    []byte // shortened form of an omitted value
+	valueType     string
+	results       outcome.Results // of the calls
+	delta         delta
+	patches       map[string]itemPatch       // further changed items
+	trailingItems []itemSize                 // further items of delta, which follow the frame
+	imported      map[string]namespace.Delta // changes of imported namespaces
+	submitted     [][]byte                   // submitted tasks, as encoded api.Submit messages
+	votesToStop   bool
+	skipsLast     bool // the last announced direct message has not begun, because it lacks something
 
 	patched       map[string]*attempts.LargeItem // results of the patches; not sent
 	reservedBytes int64                          // bytes of the worker's responseMemory that the response uses; not sent
 }
 
+// append encodes a response. It writes the fields in the order in which readResponse reads them.
 func (resp *response) append(b []byte) []byte {
-	b = appendCondition(wire.AppendInt(wire.AppendBool(b, resp.retireChild), resp.allocated), resp.condition)
-	b = wire.AppendBool(wire.AppendBool(b, resp.keeps), resp.mustEncode)
-	b = wire.AppendUint(b, uint64(len(resp.whole)))
-	for _, w := range resp.whole {
+	b = wire.AppendBool(b, resp.retireChild)
+	b = wire.AppendInt(b, resp.allocated)
+	b = appendCondition(b, resp.condition)
+	b = wire.AppendBool(b, resp.keepsChanges)
+	b = wire.AppendBool(b, resp.mustEncode)
+	b = wire.AppendUint(b, uint64(len(resp.slowSteps)))
+	for _, w := range resp.slowSteps {
 		b = w.Append(b)
 	}
 	b = frame.AppendBlobs(b, resp.results.Exact)
-	b = wire.AppendBool(wire.AppendInt(b, resp.held), resp.failure != nil)
+	b = wire.AppendInt(b, resp.heldBytes)
+	b = wire.AppendBool(b, resp.failure != nil)
 	if f := resp.failure; f != nil {
 		b = wire.AppendString(b, f.Kind)
 		b = wire.AppendString(b, f.Text())
 		b = frame.AppendStrings(b, f.Stack)
 		b = wire.AppendBool(b, f.Permanent)
-		b = appendItemNames(frame.AppendStrings(b, resp.neededImports), resp.neededValues)
-		b = frame.AppendBlobs(appendInputErrors(b, resp.results.Failed), resp.results.JSON)
-		return wire.AppendString(frame.AppendBlobs(appendInputErrors(b, resp.results.Missing), resp.results.Encoded), resp.results.Type)
+		b = frame.AppendStrings(b, resp.neededImports)
+		b = appendItemNames(b, resp.neededValues)
+		b = appendInputErrors(b, resp.results.Failed)
+		b = frame.AppendBlobs(b, resp.results.JSON)
+		b = appendInputErrors(b, resp.results.Missing)
+		b = frame.AppendBlobs(b, resp.results.Encoded)
+		return wire.AppendString(b, resp.results.Type)
 	}
-	b = wire.AppendBool(wire.AppendBool(b, resp.votesToStop), resp.skipsLast)
+	b = wire.AppendBool(b, resp.votesToStop)
+	b = wire.AppendBool(b, resp.skipsLast)
 	b = wire.AppendBytes(b, resp.value)
 	b = wire.AppendString(b, resp.valueType)
 	b = frame.AppendBlobs(b, resp.results.JSON)
 	b = frame.AppendBlobs(b, resp.submitted)
-	b = wire.AppendBytes(wire.AppendString(b, resp.valueMissing), resp.valueShown)
+	b = wire.AppendString(b, resp.valueMissing)
+	b = wire.AppendBytes(b, resp.valueShown)
 	b = appendInputErrors(b, resp.results.Missing)
-	b = wire.AppendString(frame.AppendBlobs(b, resp.results.Encoded), resp.results.Type)
+	b = frame.AppendBlobs(b, resp.results.Encoded)
+	b = wire.AppendString(b, resp.results.Type)
 	b = slices.Grow(b, resp.changedBytes()) // growing step by step would leave much garbage
-	b = wire.AppendUint(resp.delta.append(b), uint64(len(resp.imported)))
+	b = resp.delta.append(b)
+	b = wire.AppendUint(b, uint64(len(resp.imported)))
 	for name, d := range resp.imported {
-		b = delta(d).append(wire.AppendString(b, name))
+		b = wire.AppendString(b, name)
+		b = delta(d).append(b)
 	}
-	b = wire.AppendUint(b, uint64(len(resp.following)))
-	for _, x := range resp.following {
-		b = wire.AppendUint(wire.AppendString(b, x.key), x.bytes)
+	b = wire.AppendUint(b, uint64(len(resp.trailingItems)))
+	for _, announced := range resp.trailingItems {
+		b = wire.AppendString(b, announced.key)
+		b = wire.AppendUint(b, announced.bytes)
 	}
 	return frame.AppendMap(b, resp.patches, appendItemPatch)
 }
@@ -347,13 +377,13 @@ func (resp *response) changedBytes() int {
 func readResponse(body []byte) (*response, error) {
 	r := wire.NewReader(body)
 	resp := &response{retireChild: r.Bool(), allocated: subprocess.ReadBytes(r), condition: readCondition(r)}
-	resp.keeps, resp.mustEncode = r.Bool(), r.Bool()
+	resp.keepsChanges, resp.mustEncode = r.Bool(), r.Bool()
 	for range min(r.Count(), changes.MaxWholes) {
-		resp.whole = append(resp.whole, changes.ReadWhole(r))
+		resp.slowSteps = append(resp.slowSteps, changes.ReadWhole(r))
 	}
 	resp.results.Exact = frame.ReadBlobs(r)
-	resp.held = subprocess.ReadBytes(r)
-	if r.Bool() {
+	resp.heldBytes = subprocess.ReadBytes(r)
+	if hasFailed := r.Bool(); hasFailed {
 		resp.failure = &outcome.Failure{Kind: r.String(), Message: r.String(), Stack: frame.ReadStrings(r), Permanent: r.Bool()}
 		resp.neededImports, resp.neededValues = frame.ReadStrings(r), readItemNames(r)
 		resp.results.Failed, resp.results.JSON = readInputErrors(r), frame.ReadBlobs(r)
@@ -365,7 +395,7 @@ func readResponse(body []byte) (*response, error) {
 		resp.results.Encoded, resp.results.Type, resp.delta = frame.ReadBlobs(r), r.String(), readDelta(r)
 		resp.imported = frame.ReadMap(r, func() namespace.Delta { return namespace.Delta(readDelta(r)) })
 		for range r.Count() {
-			resp.following = append(resp.following, itemSize{r.String(), r.Uint()})
+			resp.trailingItems = append(resp.trailingItems, itemSize{key: r.String(), bytes: r.Uint()})
 		}
 		resp.patches = readItemPatches(r)
 	}
@@ -373,8 +403,12 @@ func readResponse(body []byte) (*response, error) {
 }
 
 func appendCondition(b []byte, c nsimport.Condition) []byte {
-	b = wire.AppendString(wire.AppendUint(b, c.Guard), c.GuardIn)
-	return wire.AppendBool(wire.AppendBool(wire.AppendBool(wire.AppendBool(b, c.Channel), c.Closes), c.Room), c.Sent)
+	b = wire.AppendUint(b, c.Guard)
+	b = wire.AppendString(b, c.GuardIn)
+	b = wire.AppendBool(b, c.Channel)
+	b = wire.AppendBool(b, c.Closes)
+	b = wire.AppendBool(b, c.Room)
+	return wire.AppendBool(b, c.Sent)
 }
 
 func readCondition(r *wire.Reader) nsimport.Condition {
@@ -383,8 +417,9 @@ func readCondition(r *wire.Reader) nsimport.Condition {
 
 func appendInputErrors(b []byte, list []outcome.InputError) []byte {
 	b = wire.AppendUint(b, uint64(len(list)))
-	for _, x := range list {
-		b = wire.AppendString(wire.AppendUint(b, uint64(x.Index)), x.Message)
+	for _, inputErr := range list {
+		b = wire.AppendUint(b, uint64(inputErr.Index))
+		b = wire.AppendString(b, inputErr.Message)
 	}
 	return b
 }

@@ -11,11 +11,11 @@ import (
 
 func TestFramesRoundTrip(t *testing.T) {
 	orders := []*request{
-		{mode: loadNothing, task: "t", namespace: "s", attempt: 3, files: map[string][]byte{"f": []byte("x")}, args: map[string]string{"a": "1", "b": ""}, source: "x", call: "f", inputs: [][]byte{[]byte("1"), []byte("[2]")}, first: 9,
-			results: map[string][]byte{"x": []byte("1")}, missing: map[string][]byte{"y": []byte("it failed")}},
-		{mode: loadAll, items: map[string][]byte{"v/x": []byte("1"), "d/f": []byte("2")}, fold: true},
-		{message: true, omitsJSON: true, further: []directMessage{{task: "t", call: "f", inputs: [][]byte{nil}, encoded: [][]byte{{1}}}}},
-		{mode: loadDelta, delta: delta{Put: map[string][]byte{"v/x": []byte("1")}, Delete: []string{"v/a", "v/b"}}, set: "x", value: []byte("7")},
+		{mode: loadNothing, task: "t", namespace: "s", attempt: 3, files: map[string][]byte{"f": []byte("x")}, args: map[string]string{"a": "1", "b": ""}, source: "x", call: "f", inputs: [][]byte{[]byte("1"), []byte("[2]")}, firstInput: 9,
+			results: map[string][]byte{"x": []byte("1")}, missingResults: map[string][]byte{"y": []byte("it failed")}},
+		{mode: loadAll, items: map[string][]byte{"v/x": []byte("1"), "d/f": []byte("2")}, isFold: true},
+		{isMessage: true, omitsJSON: true, furtherMessages: []directMessage{{task: "t", call: "f", inputs: [][]byte{nil}, encoded: [][]byte{{1}}}}},
+		{mode: loadDelta, delta: delta{Put: map[string][]byte{"v/x": []byte("1")}, Delete: []string{"v/a", "v/b"}}, setVariable: "x", value: []byte("7")},
 	}
 	for _, req := range orders {
 		if got, err := readRequest(req.append(nil, nil)); err != nil || !reflect.DeepEqual(got, req) {

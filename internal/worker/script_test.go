@@ -95,8 +95,8 @@ func (s *script) run(ctx context.Context, req *request) *response {
 		resp.value = []byte(strconv.Quote(req.call))
 		resp.results.JSON = req.inputs
 	}
-	if req.set != "" {
-		resp.delta.Put["v/"+req.set] = req.value
+	if req.setVariable != "" {
+		resp.delta.Put["v/"+req.setVariable] = req.value
 	}
 	for line := range strings.Lines(req.source) {
 		verb, rest, _ := strings.Cut(strings.TrimSpace(line), " ")

@@ -33,7 +33,8 @@ type sourceCheck struct {
 	done chan result     // has space for the result
 }
 
-// checkSource is program.Config.CheckSource.
+// checkSource returns an error if the source of a subtask is invalid. It serves as
+// program.Config.CheckSource.
 func (e *cellExecutor) checkSource(ctx context.Context, s *namespace.Submission) error {
 	req := &request{kind: checkSubtask, namespace: s.Namespace, source: s.Source, call: s.Call, engine: s.Engine}
 	_, err := e.check(ctx, req)
@@ -80,7 +81,7 @@ func (e *cellExecutor) startCheck(req *request, check *sourceCheck) (started boo
 	}
 	e.occupy(c)
 	c.checking = true
-	// Only the context limits the time.
+	// The timeout is the longest possible, because only the context limits the time.
 	cr := &childRequest{check: check, request: req, timeout: taskopts.MaxAhead, namespaceOverhead: c.namespaceOverhead, cpuBefore: c.process.meter.CPU()}
 	if c.namespace != nil {
 		cr.namespaceBytes = c.namespace.ItemBytes
@@ -93,7 +94,7 @@ func (e *cellExecutor) startCheck(req *request, check *sourceCheck) (started boo
 // oldest one, which probably has the results of earlier checks.
 func (e *cellExecutor) chooseChecker() (best *child) {
 	for _, c := range e.children {
-		if c.busy || c.keeps { // a check can end its child
+		if c.busy || c.keepsChanges { // a check can kill its child, and with it the working copy
 			continue
 		}
 		if best == nil || (best.namespace != nil && c.namespace == nil) {
@@ -107,10 +108,11 @@ func (e *cellExecutor) chooseChecker() (best *child) {
 func (e *cellExecutor) runCheck(c *child, cr *childRequest) {
 	p := c.process
 	stop := context.AfterFunc(cr.check.ctx, c.Discard)
-	p.output.Begin(func(bool, int64, []byte) {}) // only a crash message matters
-	res := c.exchange(cr, func([]byte) error { return frame.ErrInvalid })
+	p.output.Begin(sendNoOutput) // only a crash message matters
+	refuseProgress := func([]byte) error { return frame.ErrInvalid }
+	res := c.exchange(cr, refuseProgress)
 	p.output.End(res.death != nil)
-	e.inspect(c, cr, &res)
+	e.measureAndCheckMemory(c, cr, &res)
 	if res.response != nil {
 		e.Budget.Release(res.response.reservedBytes)
 	}
@@ -127,21 +129,21 @@ func (e *cellExecutor) runCheck(c *child, cr *childRequest) {
 
 // errorOfCheck returns the error for the result of a check that was not interrupted.
 func (e *cellExecutor) errorOfCheck(res result) error {
-	var f *outcome.Failure
-	switch l := e.cfg.Limits; {
-	case res.exceeded:
-		f = outcome.OutOfMemory(l.MemoryBytes)
+	var failure *outcome.Failure
+	switch limits := e.cfg.Limits; {
+	case res.exceededMemory:
+		failure = outcome.OutOfMemory(limits.MemoryBytes)
 	case res.death != nil:
-		f = res.death.Describe(checkSubject, l.MemoryBytes, l.StackBytes)
+		failure = res.death.Describe(checkSubject, limits.MemoryBytes, limits.StackBytes)
 	case res.response.failure != nil:
-		f = res.response.failure
+		failure = res.response.failure
 	default:
 		return nil
 	}
-	if f.Kind == outcome.Memory {
-		f.Advice = "" // the memory of the program does not apply to the check
+	if failure.Kind == outcome.Memory {
+		failure.Advice = "" // the memory of the program does not apply to the check
 	}
-	return runner.TaskError{Failure: f}
+	return runner.TaskError{Failure: failure}
 }
 
 // checkSource is the child's side of a check. Its failure has the kind that a cell with this

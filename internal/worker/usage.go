@@ -7,9 +7,9 @@ import (
 )
 
 // measure returns the usage of the attempt that has just ended in the child, and records whether it
-// has exceeded its limit.
+// has exceeded its memory limit.
 func (p *process) measure(cr *childRequest) *api.Usage {
-	return p.meter.Measure(p.death, cr.cpuBefore, cr.held, cr.widest)
+	return p.meter.Measure(p.death, cr.cpuBefore, cr.heldBytes, cr.highestLimit)
 }
 
 // Sample implements runner.Process. It kills a busy child that exceeds its memory.

@@ -3,6 +3,7 @@ package worker
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"slices"
 
 	"farm/internal/agent"
@@ -25,8 +26,9 @@ type Worker struct {
 	ownCommands *sandbox.Commands // for commands of the owner without the sandbox; can be nil
 }
 
-// The worker of a node announces these levels, because tasks have needs such as level:6. If it runs
-// programs or commands, it also announces the levels of their bundles.
+// The worker of a node announces these feature levels as capabilities, because tasks have needs
+// such as level:6. If it runs programs or commands, parsedAllowance.capabilities adds two lower
+// levels.
 const (
 	firstAnnouncedLevel = 6
 	lastAnnouncedLevel  = 10
@@ -43,16 +45,37 @@ func New(cfg Setup) (*Worker, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrConfig, err)
 	}
-	log, l := cfg.Logger.With("worker", cfg.ID), cfg.Limits
-	c := agent.Config{ID: cfg.ID, Node: cfg.Node, Incarnation: cfg.Incarnation, Slots: cfg.Slots, Log: log, Dial: cfg.Dial,
+	log := cfg.Logger.With("worker", cfg.ID)
+	w := &Worker{agent: agent.New(agentConfig(cfg, allowed, log))}
+	shared := runner.Shared{
+		Agent: w.agent, Worker: cfg.ID, Log: log,
+		Stored:     outcome.Limits{OutputBytes: cfg.Limits.OutputBytes, Chunks: cfg.Parts != nil},
+		Budget:     outcome.NewBudget(cfg.Limits.UnsettledBytes),
+		SlowSender: cfg.Limits.slowSender,
+		OneAttempt: cfg.Allow.OneAttempt,
+	}
+	w.cells = newCellExecutor(shared, cfg)
+	w.agent.Add(w.cells)
+	if err := w.addAllowedExecutors(cfg, allowed, log); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrConfig, err)
+	}
+	return w, nil
+}
+
+// agentConfig returns the configuration for the agent of a worker.
+func agentConfig(cfg Setup, allowed parsedAllowance, log *slog.Logger) agent.Config {
+	limits := cfg.Limits
+	c := agent.Config{
+		ID: cfg.ID, Node: cfg.Node, Incarnation: cfg.Incarnation, Slots: cfg.Slots, Log: log, Dial: cfg.Dial,
 		// Only a worker outside the nodes has Fatal, and only such a worker asks for answers to its
 		// heartbeats.
 		Echo: cfg.Fatal != nil, Fatal: cfg.Fatal,
-		ReturnAfter: l.ReturnAfter, DrainTimeout: l.DrainTimeout, ItemBytes: uint64(l.DeltaBytes), CacheBytes: l.CacheBytes}
-	c.Patience, c.Offers, c.Host = l.Patience, cfg.offer(), hostHash()
-	c.WorkingCopies = cfg.workingCopyLimits()
-	c.Has = slices.Sorted(slices.Values(slices.Concat(cfg.Has, allowed.capabilities())))
-	if cfg.Node != "" && cfg.Parts != nil { // the leader adds the levels only for worker machines
+		ReturnAfter: limits.ReturnAfter, DrainTimeout: limits.DrainTimeout, Patience: limits.Patience,
+		ItemBytes: uint64(limits.DeltaBytes), CacheBytes: limits.CacheBytes,
+		Offers: cfg.offer(), Host: hostHash(), WorkingCopies: cfg.workingCopyLimits(),
+		Has: slices.Sorted(slices.Values(slices.Concat(cfg.Has, allowed.capabilities()))),
+	}
+	if cfg.Node != "" && cfg.Parts != nil { // the leader adds the levels only for workers outside the nodes
 		for level := uint64(firstAnnouncedLevel); level <= lastAnnouncedLevel; level++ {
 			c.Has = kinds.WithLevel(c.Has, level)
 		}
@@ -61,19 +84,12 @@ func New(cfg Setup) (*Worker, error) {
 	if cfg.Parts != nil {
 		c.Chunks = crashableParts{cfg.Parts}
 	}
-	if cfg.Allow.OneAttempt { // the steps of a fold have a namespace, and need no allocation of their own
+	if cfg.Allow.OneAttempt {
+		// The worker ends after one input of its job. The tasks of the job's fold, which have a
+		// namespace, do not use up the allocation.
 		c.IsLast = func(a *api.Assign) bool { return a.Job == cfg.Allow.SlurmJob && a.Namespace == "" }
 	}
-	w := &Worker{agent: agent.New(c)}
-	stored := outcome.Limits{OutputBytes: l.OutputBytes, Chunks: cfg.Parts != nil}
-	shared := runner.Shared{Agent: w.agent, Worker: cfg.ID, Log: log, Stored: stored, Budget: outcome.NewBudget(l.UnsettledBytes), SlowSender: l.slowSender}
-	shared.OneAttempt = cfg.Allow.OneAttempt
-	w.cells = newCellExecutor(shared, cfg)
-	w.agent.Add(w.cells)
-	if err := w.addAllowed(cfg, allowed, log); err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrConfig, err)
-	}
-	return w, nil
+	return c
 }
 
 // Run receives and runs attempts until ctx ends. Then it returns the attempts that have not
@@ -81,7 +97,7 @@ func New(cfg Setup) (*Worker, error) {
 // the rest, kills the children and returns nil. It ends earlier with an error that Setup.Fatal
 // reports. Call it only once.
 func (w *Worker) Run(ctx context.Context) error {
-	defer w.closeAllowed()
+	defer w.closeAllowedExecutors()
 	return w.agent.Run(ctx)
 }
 
@@ -89,17 +105,20 @@ func (w *Worker) Run(ctx context.Context) error {
 func (w *Worker) Stats() Stats {
 	w.agent.Lock()
 	defer w.agent.Unlock()
-	s, g := w.cells.stats, w.agent.Stats()
-	s.Connected, s.Running, s.Waiting, s.Unsettled, s.Returned = g.Connected, g.Running, g.Waiting, g.Unsettled, g.Returned
-	s.Namespaces, s.NamespaceBytes, s.HasWorkingCopies = g.Namespaces, g.NamespaceBytes, g.HasWorkingCopies
-	s.Isolation = w.cells.isolation
-	s.Children = len(w.cells.children)
+	stats, ofAgent := w.cells.stats, w.agent.Stats()
+	stats.Connected = ofAgent.Connected
+	stats.Running, stats.Waiting = ofAgent.Running, ofAgent.Waiting
+	stats.Unsettled, stats.Returned = ofAgent.Unsettled, ofAgent.Returned
+	stats.Namespaces, stats.NamespaceBytes = ofAgent.Namespaces, ofAgent.NamespaceBytes
+	stats.HasWorkingCopies = ofAgent.HasWorkingCopies
+	stats.Isolation = w.cells.isolation
+	stats.Children = len(w.cells.children)
 	for _, c := range w.cells.children {
 		if !c.busy {
-			s.IdleChildren++
+			stats.IdleChildren++
 		}
 	}
-	return s
+	return stats
 }
 
 // ChildMemory returns the resident memory of all child processes in bytes, or 0 if the system does

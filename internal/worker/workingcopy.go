@@ -14,25 +14,25 @@ import (
 // A loop commits only at the end of a store interval. Until then, the changes of a namespace are
 // its working copy, and a child can leave them in its engine without encoding them. The child is
 // then the stateful process of that working copy, and no search of the pool finds it. Only an
-// attempt for which the tracker names this very child gets it, and that attempt gets no other
-// child. A stateful process becomes an ordinary child again by encoding its changes. Otherwise it
-// ends with its working copy.
+// attempt for which the agent's tracker names this very child gets it, and that attempt gets no
+// other child. A stateful process becomes an ordinary child again by encoding its changes.
+// Otherwise it ends with its working copy.
 //
 // In three cases a stateful process encodes its changes instead of running an attempt: if the
 // attempt stores the working copy, if its code declares something, or if the child cannot give it
 // the right memory. The attempt then starts once more.
 
-// keeping is the part of a child that concerns a working copy. The agent's lock guards it.
-type keeping struct {
-	keeps      bool // its engine has changes that no item has, or its running cell may leave some
-	mustEncode bool // it runs no further cell before it has encoded them
+// workingCopyState is the part of a child that concerns a working copy. The agent's lock guards it.
+type workingCopyState struct {
+	keepsChanges bool // its engine has changes that no item has, or its running cell may leave some
+	mustEncode   bool // it runs no further cell before it has encoded them
 }
 
 // prepareInStatefulProcess is Prepare for an attempt whose working copy is in a process.
 func (e *cellExecutor) prepareInStatefulProcess(a *attempts.Attempt) agent.Execution {
 	c, _ := a.StatefulProcess().(*child)
 	if c == nil || c.retired || c.loadMode(a.Namespace) != loadNothing {
-		return &childless{executor: e, err: runner.WorkingCopyLost(runner.StatefulProcessEnded)}
+		return &failedExecution{executor: e, err: runner.WorkingCopyLost(runner.StatefulProcessEnded)}
 	}
 	return c
 }
@@ -41,20 +41,22 @@ func (e *cellExecutor) prepareInStatefulProcess(a *attempts.Attempt) agent.Execu
 // what becomes of the changes. The caller must hold the lock.
 func (c *child) newWorkingCopyRequest() *request {
 	e, a := c.executor, &c.attempt
-	if !c.keeps {
+	if !c.keepsChanges {
 		req := newRequest(a)
-		c.keeps = e.mayKeep(c, a)
-		req.mayKeep, req.mustCollect = c.keeps, c.keeps && e.Agent.MustCollect(a.Attempt)
+		c.keepsChanges = e.mayKeep(c, a)
+		req.mayKeep = c.keepsChanges
+		req.mustCollect = c.keepsChanges && e.Agent.MustCollect(a.Attempt)
 		return req
 	}
 	// The child keeps changes. If it cannot run this attempt and keep them, it encodes them first.
-	isOutgrown := subprocess.Outgrows(c.held, a.Namespace.ItemBytes)
+	isOutgrown := subprocess.Outgrows(c.heldBytes, a.Namespace.ItemBytes)
 	suits := !c.mustEncode && !isOutgrown && e.suits(c, a.Attempt)
 	if !suits || !e.mayKeep(c, a) {
 		return &request{kind: encodeWorkingCopy, namespace: a.Namespace.Name}
 	}
 	req := newRequest(a)
-	req.mayKeep, req.mustCollect = true, e.Agent.MustCollect(a.Attempt)
+	req.mayKeep = true
+	req.mustCollect = e.Agent.MustCollect(a.Attempt)
 	return req
 }
 
@@ -65,40 +67,41 @@ func (e *cellExecutor) mayKeep(c *child, a *runner.Attempt) bool {
 	if !a.MayKeep() || loadsFast(a.Namespace) {
 		return false
 	}
+	// Setting a variable, a fold, and a cell in a deployed object need their changes as items.
 	isCell := a.Work.Set == nil && !a.Assign.Fold && len(a.Assign.Receivers) == 0
-	return isCell && (c.keeps || e.hasPlaceForStatefulProcess(a.Namespace))
+	return isCell && (c.keepsChanges || e.hasPlaceForStatefulProcess(a.Namespace))
 }
 
 // hasPlaceForStatefulProcess reports whether a further child can keep the working copy of a
-// namespace. The tracker counts only variables, so the further places for large working copies also
-// need the memory of their children.
+// namespace. Large working copies get extra places in the pool, but only while the offered memory
+// suffices for their children: the tracker counts only variables, and not the processes.
 func (e *cellExecutor) hasPlaceForStatefulProcess(next *attempts.CachedNamespace) bool {
 	const childBytes = 12 << 20 // that a child shares with no other one
-	var processes, large int
-	var bytes int64
+	var processes, large int    // stateful processes with the new one, and those with a large working copy
+	var largeBytes int64
 	count := func(ns *attempts.CachedNamespace, held int64) {
 		processes++
 		if ns.IsLargeWorkingCopy() {
 			large++
-			bytes += max(held, 2*ns.ItemBytes) + childBytes
+			largeBytes += max(held, 2*ns.ItemBytes) + childBytes
 		}
 	}
-	count(next, 0)
+	count(next, 0) // its child has measured nothing yet
 	for _, c := range e.children {
-		if c.keeps {
-			count(c.namespace, c.held)
+		if c.keepsChanges {
+			count(c.namespace, c.heldBytes)
 		}
 	}
-	places := e.cfg.MaxChildren - e.cfg.Slots
-	if e.cfg.Memory == 0 || bytes <= e.cfg.Memory {
-		places += min(large, e.largePlaces)
+	places := e.cfg.MaxChildren - e.cfg.Slots // each slot keeps an ordinary child
+	if offersNoMemory := e.cfg.Memory == 0; offersNoMemory || largeBytes <= e.cfg.Memory {
+		places += min(large, e.maxExtraChildren)
 	}
 	return processes <= places && (next.IsLargeWorkingCopy() || e.Agent.HasRoomForStatefulProcess())
 }
 
 // servesStoreIntervals reports whether a child keeps a working copy, or will keep the next one of
 // its namespace. Only the tracker ends such a child for its memory. The caller must hold the lock.
-func (c *child) servesStoreIntervals() bool { return c.keeps || c.namespace.AwaitsWorkingCopy() }
+func (c *child) servesStoreIntervals() bool { return c.keepsChanges || c.namespace.AwaitsWorkingCopy() }
 
 // maxChildren returns the size of the pool, with the further places that large working copies use.
 // The caller must hold the lock.
@@ -109,18 +112,19 @@ func (e *cellExecutor) maxChildren() int {
 			large++
 		}
 	}
-	return e.cfg.MaxChildren + min(large, e.largePlaces)
+	return e.cfg.MaxChildren + min(large, e.maxExtraChildren)
 }
 
-// recordKeeping records whether a child keeps unencoded changes. The caller must hold the lock.
-func (c *child) recordKeeping(res result) {
-	c.keeps = res.response.keeps
-	c.mustEncode = c.keeps && (res.response.mustEncode || res.bloated)
+// recordWorkingCopyState records whether a child keeps unencoded changes. The caller must hold the
+// lock.
+func (c *child) recordWorkingCopyState(res result) {
+	c.keepsChanges = res.response.keepsChanges
+	c.mustEncode = c.keepsChanges && (res.response.mustEncode || res.bloated)
 }
 
 // asksToEncode reports whether the child has run no code, because it must encode its changes first.
 func (res result) asksToEncode() bool {
-	return res.answered && res.response.keeps && res.response.mustEncode
+	return res.answered && res.response.keepsChanges && res.response.mustEncode
 }
 
 // passOnEncoded gives the changes of a stateful process to the tracker. The caller must hold the
@@ -136,7 +140,7 @@ func (c *child) passOnEncoded(changes attempts.ItemDelta) {
 
 // isAbandoned reports whether an idle child keeps changes that no task will ask for.
 func (c *child) isAbandoned() bool {
-	isIdleStatefulProcess := c.keeps && !c.busy
+	isIdleStatefulProcess := c.keepsChanges && !c.busy
 	return isIdleStatefulProcess && (c.namespace == nil || !c.namespace.IsKeptBy(c))
 }
 
@@ -150,29 +154,29 @@ func (e *cellExecutor) retireAbandoned() {
 	}
 }
 
-// lossOf returns an error if an attempt in a loop with store intervals has ended in a way for which
-// its task may not be to blame. The loop then repeats its rounds. If the task is at fault, it fails
-// again in an ordinary round.
-func (e *cellExecutor) lossOf(cr *childRequest, res result) error {
-	a := cr.attempt
-	hasSucceeded := succeededInChild(res) && !res.exceeded
-	mayRepeat := a.InStoreInterval() || a.Assign.Step.GetMayRepeat()
+// lostRoundsError returns an error if an attempt in a loop with store intervals has ended in a way
+// for which its task may not be to blame. The loop then repeats its rounds. If the task is at
+// fault, it fails again in an ordinary round.
+func (e *cellExecutor) lostRoundsError(cr *childRequest, res result) error {
+	attempt := cr.attempt
+	hasSucceeded := succeededInChild(res) && !res.exceededMemory
+	mayRepeat := attempt.InStoreInterval() || attempt.Assign.Step.GetMayRepeat()
 	if !mayRepeat || res.unsent || hasSucceeded {
 		return nil
 	}
-	f := e.failureOf(a, res)
-	isKilled := res.death != nil && res.death.Killed() && !res.exceeded
+	failure := e.failureOf(attempt, res)
+	isKilled := res.death != nil && res.death.Killed() && !res.exceededMemory
 	switch {
 	case isKilled && res.interruption == subprocess.NotInterrupted:
-		return a.KilledInLoop(f)
-	case res.shortage != nil && a.InStoreInterval():
-		return res.shortage
+		return attempt.KilledInLoop(failure)
+	case res.memoryErr != nil && attempt.InStoreInterval():
+		return res.memoryErr
 	case cr.request.kind == encodeWorkingCopy:
-		return runner.WorkingCopyLost(runner.StatefulProcessFailed + f.Text())
-	case cr.inStatefulProcess && f.Kind == outcome.Memory:
+		return runner.WorkingCopyLost(runner.StatefulProcessFailed + failure.Text())
+	case cr.inStatefulProcess && failure.Kind == outcome.Memory:
 		return runner.WorkingCopyLost(runner.StatefulProcessOutgrown)
-	case cr.inStatefulProcess && f.Kind == outcome.Internal:
-		return runner.WorkingCopyLost(f.Text())
+	case cr.inStatefulProcess && failure.Kind == outcome.Internal:
+		return runner.WorkingCopyLost(failure.Text())
 	}
 	return nil
 }

@@ -39,7 +39,7 @@ func (w *loggingCells) Run(a *api.Assign, v workingcopytest.Variant, word string
 
 func (w *loggingCells) Kill() {
 	w.eachChild(func(c *child) {
-		if c.namespace != nil && c.namespace.Name == w.last && c.keeps {
+		if c.namespace != nil && c.namespace.Name == w.last && c.keepsChanges {
 			_ = c.process.cmd.Process.Kill() // it may be dead already
 		}
 	})
@@ -56,7 +56,7 @@ func (l *leader) eachChild(f func(*child)) {
 
 func (l *leader) countStatefulProcesses() (n int) {
 	l.eachChild(func(c *child) {
-		if c.keeps {
+		if c.keepsChanges {
 			n++
 		}
 	})
@@ -205,7 +205,7 @@ func TestRequestLeavesWorkingCopiesInTheirChildren(t *testing.T) {
 func TestLargeWorkingCopiesGetFurtherChildren(t *testing.T) {
 	s := startStoreInterval(t, func(c *Setup) { c.Slots, c.MaxChildren, c.Parts = 1, 1, newMemoryParts() })
 	s.w.agent.Lock()
-	s.w.cells.largePlaces = 2
+	s.w.cells.maxExtraChildren = 2
 	s.w.agent.Unlock()
 	for _, name := range []string{"a", "b", "c"} {
 		s.create(name, fmt.Sprintf("list := make([]byte, %d)", attempts.LargeWorkingCopyBytes))

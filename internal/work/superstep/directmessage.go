@@ -8,6 +8,9 @@ import (
 	"farm/internal/base/wire/frame"
 )
 
+// This file encodes the lists of direct messages in batches and answers. The encoding saves work in
+// two ways: a body that repeats travels once, and a large argument is not copied.
+
 // The sizes that count for a direct message and for an argument, besides their content. They
 // approximate the memory after decoding.
 const (
@@ -16,40 +19,42 @@ const (
 )
 
 // minSharedBytes is the size from which the encoding refers to an argument instead of copying it. A
-// copy would then cost more than the two further messages of the stream.
+// copy would then cost more than the two further pieces that the reference causes (see Pieces).
 const minSharedBytes = 256 << 10
 
-// trustedDirectMessages limits the memory that a decoder allocates in advance for an announced
+// maxPreallocatedMessages limits the memory that a decoder allocates in advance for an announced
 // count.
-const trustedDirectMessages = 1 << 14
+const maxPreallocatedMessages = 1 << 14
 
 // DirectMessage is a message without options between two members of a group.
 type DirectMessage struct {
 	From, To        int // positions in the group
 	Call            string
-	Inputs, Encoded [][]byte // as in api.Work; direct messages share them, so nobody changes them
+	Inputs, Encoded [][]byte // the arguments as JSON and in farm's encoding; shared, so read-only
 }
 
 // BodyBytes returns the size of the call and its arguments.
-func (l *DirectMessage) BodyBytes() int {
-	n := len(l.Call) + argumentBytes*(len(l.Inputs)+len(l.Encoded))
-	for _, b := range l.Inputs {
+func (m *DirectMessage) BodyBytes() int {
+	n := len(m.Call) + argumentBytes*(len(m.Inputs)+len(m.Encoded))
+	for _, b := range m.Inputs {
 		n += len(b)
 	}
-	for _, b := range l.Encoded {
+	for _, b := range m.Encoded {
 		n += len(b)
 	}
 	return n
 }
 
-// repeats reports whether direct message i has the body of its predecessor, as in a broadcast. Such
-// a body travels once.
-func repeats(list []DirectMessage, i int) bool {
+// repeatsBody reports whether direct message i has the body of its predecessor, as in a broadcast.
+// Such a body travels once.
+func repeatsBody(list []DirectMessage, i int) bool {
 	if i == 0 {
 		return false
 	}
-	a, b := &list[i-1], &list[i]
-	return a.Call == b.Call && slices.EqualFunc(a.Encoded, b.Encoded, bytes.Equal) && slices.EqualFunc(a.Inputs, b.Inputs, bytes.Equal)
+	previous, msg := &list[i-1], &list[i]
+	return previous.Call == msg.Call &&
+		slices.EqualFunc(previous.Encoded, msg.Encoded, bytes.Equal) &&
+		slices.EqualFunc(previous.Inputs, msg.Inputs, bytes.Equal)
 }
 
 // SizeOf returns the bytes that a list counts for Batch.Room. Its encoding has at most one byte
@@ -57,37 +62,37 @@ func repeats(list []DirectMessage, i int) bool {
 func SizeOf(list []DirectMessage) int {
 	n := directMessageBytes * len(list)
 	for i := range list {
-		if !repeats(list, i) {
+		if !repeatsBody(list, i) {
 			n += list[i].BodyBytes()
 		}
 	}
 	return n
 }
 
-// encodeDirectMessages returns head and the bytes of a list.
+// encodeDirectMessages returns the encoding of a list, after the bytes in head.
 func encodeDirectMessages(head []byte, list []DirectMessage) Encoding {
-	e := encoder{open: slices.Grow(head, copiedBytes(list))}
-	e.open = wire.AppendUint(e.open, uint64(len(list)))
+	e := encoder{tail: slices.Grow(head, copiedBytes(list))}
+	e.tail = wire.AppendUint(e.tail, uint64(len(list)))
 	for i := range list {
-		l, isRepeated := &list[i], repeats(list, i)
-		e.open = wire.AppendUint(e.open, uint64(l.From))
-		e.open = wire.AppendUint(e.open, uint64(l.To))
-		e.open = wire.AppendBool(e.open, isRepeated)
+		msg, isRepeated := &list[i], repeatsBody(list, i)
+		e.tail = wire.AppendUint(e.tail, uint64(msg.From))
+		e.tail = wire.AppendUint(e.tail, uint64(msg.To))
+		e.tail = wire.AppendBool(e.tail, isRepeated)
 		if !isRepeated {
-			e.open = wire.AppendString(e.open, l.Call)
-			e.addArguments(l.Inputs)
-			e.addArguments(l.Encoded)
+			e.tail = wire.AppendString(e.tail, msg.Call)
+			e.addArguments(msg.Inputs)
+			e.addArguments(msg.Encoded)
 		}
 	}
-	return append(e.done, e.open)
+	return append(e.done, e.tail)
 }
 
-// copiedBytes is like SizeOf without the shared arguments.
+// copiedBytes is like SizeOf without the large arguments, which the encoding does not copy.
 func copiedBytes(list []DirectMessage) int {
 	n := directMessageBytes * len(list)
 	for i := range list {
-		if l := &list[i]; !repeats(list, i) {
-			n += l.BodyBytes() - sharedBytesOf(l.Inputs) - sharedBytesOf(l.Encoded)
+		if msg := &list[i]; !repeatsBody(list, i) {
+			n += msg.BodyBytes() - sharedBytesOf(msg.Inputs) - sharedBytesOf(msg.Encoded)
 		}
 	}
 	return n
@@ -102,45 +107,46 @@ func sharedBytesOf(arguments [][]byte) (n int) {
 	return n
 }
 
-// encoder builds an Encoding.
+// encoder builds an Encoding. Small values are appended to tail. A large argument ends the tail,
+// and becomes a slice of its own.
 type encoder struct {
 	done Encoding
-	open []byte // the bytes after done
+	tail []byte // the bytes after done
 }
 
 // addArguments writes the format of frame.AppendBlobs.
 func (e *encoder) addArguments(list [][]byte) {
-	e.open = wire.AppendUint(e.open, uint64(len(list)))
+	e.tail = wire.AppendUint(e.tail, uint64(len(list)))
 	for _, b := range list {
 		if len(b) < minSharedBytes {
-			e.open = wire.AppendBytes(e.open, b)
+			e.tail = wire.AppendBytes(e.tail, b)
 			continue
 		}
-		e.open = wire.AppendUint(e.open, uint64(len(b)))
-		e.done = append(e.done, e.open, b)
-		e.open = e.open[len(e.open):] // the rest of the same buffer
+		e.tail = wire.AppendUint(e.tail, uint64(len(b)))
+		e.done = append(e.done, e.tail, b)
+		e.tail = e.tail[len(e.tail):] // the next tail uses the remaining capacity
 	}
 }
 
 // ReadDirectMessages is the opposite of encodeDirectMessages. The arguments share the memory of the
-// input. The caller must check the positions.
+// input. The caller must check that From and To are within the group.
 //
 // Three bytes of input can need a hundred in memory. So at most MaxDirectMessages are read, and
 // wire.Reader.Done refuses an input with more.
 func ReadDirectMessages(r *wire.Reader) []DirectMessage {
 	n := min(r.Count(), MaxDirectMessages)
-	list := slices.Grow([]DirectMessage(nil), min(n, trustedDirectMessages))
-	var l DirectMessage
+	list := slices.Grow([]DirectMessage(nil), min(n, maxPreallocatedMessages))
+	var msg DirectMessage
 	for ; n > 0 && r.Err() == nil; n-- {
-		l.From, l.To = int(r.Uint()), int(r.Uint())
-		// A repeated message keeps the body that l has from its predecessor.
+		msg.From, msg.To = int(r.Uint()), int(r.Uint())
+		// A repeated message keeps the body that msg has from its predecessor.
 		if isRepeated := r.Bool(); !isRepeated {
-			if call := r.Bytes(); string(call) != l.Call { // most direct messages can share the string
-				l.Call = string(call)
+			if call := r.Bytes(); string(call) != msg.Call { // most direct messages can share the string
+				msg.Call = string(call)
 			}
-			l.Inputs, l.Encoded = frame.ReadBlobs(r), frame.ReadBlobs(r)
+			msg.Inputs, msg.Encoded = frame.ReadBlobs(r), frame.ReadBlobs(r)
 		}
-		list = append(list, l)
+		list = append(list, msg)
 	}
 	return list
 }

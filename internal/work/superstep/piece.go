@@ -44,33 +44,35 @@ func Pieces(e Encoding) iter.Seq2[[]byte, uint64] {
 
 // Joiner is the opposite of Pieces. Each stream needs its own.
 type Joiner struct {
-	head []byte
-	rest uint64
+	joined []byte // the pieces so far; nil between two encodings
+	rest   uint64 // bytes that are still to come
 }
 
 // Add takes a piece, and the number of bytes that follow it. It returns the joined bytes after the
 // last piece, and nil before. If they would exceed the limit, it refuses the first piece.
 func (j *Joiner) Add(piece []byte, rest, limit uint64) ([]byte, error) {
 	size := uint64(len(piece))
-	switch {
-	case size == 0, rest > limit:
+	isFirst := j.joined == nil
+	if size == 0 || rest > limit {
 		return nil, ErrPieces
-	case j.head != nil: // a further piece, which must match the announced rest
-		if size+rest != j.rest {
+	}
+	if isFirst {
+		if size+rest > limit {
 			return nil, ErrPieces
 		}
-	case size+rest > limit:
+		if rest == 0 { // the only piece needs no copy
+			return piece, nil
+		}
+		j.joined = make([]byte, 0, size+rest)
+	} else if size+rest != j.rest { // the piece before has announced another size
 		return nil, ErrPieces
-	case rest == 0: // the only piece
-		return piece, nil
-	default:
-		j.head = make([]byte, 0, size+rest)
 	}
-	j.head, j.rest = append(j.head, piece...), rest
+	j.joined = append(j.joined, piece...)
+	j.rest = rest
 	if rest > 0 {
 		return nil, nil
 	}
-	whole := j.head
-	j.head = nil
+	whole := j.joined
+	j.joined = nil
 	return whole, nil
 }

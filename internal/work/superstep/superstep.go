@@ -23,9 +23,9 @@ import (
 
 // Limits that the leader and the workers share.
 const (
-	// MaxUndelivered is the greatest number of subtasks in the report of a fast-path run. They come
-	// from all calls of one member in the last superstep, so the limit of a single task would be
-	// too low.
+	// MaxUndelivered is the greatest number of subtasks in the report of a reporting task. These
+	// are the undelivered messages from all calls of one member in the last superstep, so the limit
+	// of a single task would be too low.
 	MaxUndelivered = 20_000
 	// MaxUndeliveredBytes is their greatest size together, without attached arguments.
 	MaxUndeliveredBytes = 4 << 20
@@ -86,23 +86,23 @@ type Batch struct {
 	// worker must have begun the superstep, and its reporting tasks carry the call outputs.
 	Unheard bool
 
-	Members        []string        // those on this worker, by position; only in its first batch
+	Members        []string        // the members on this worker, by position; only in its first batch
 	Room           uint64          // greatest size of the direct messages and call outputs in the answer, see SizeOf
 	DirectMessages []DirectMessage // from other workers
 }
 
 // Encode returns the bytes of a batch.
 func (b *Batch) Encode() Encoding {
-	p := b.Place.append(nil)
-	p = wire.AppendBool(append(p, byte(b.Order)), b.Unheard)
-	p = frame.AppendStrings(p, b.Members)
-	p = wire.AppendUint(p, b.Room)
-	return encodeDirectMessages(p, b.DirectMessages)
+	buf := b.Place.append(nil)
+	buf = wire.AppendBool(append(buf, byte(b.Order)), b.Unheard)
+	buf = frame.AppendStrings(buf, b.Members)
+	buf = wire.AppendUint(buf, b.Room)
+	return encodeDirectMessages(buf, b.DirectMessages)
 }
 
-// DecodeBatch is the opposite of Encode. The direct messages share the memory of the input.
-func DecodeBatch(p []byte) (*Batch, error) {
-	r := wire.NewReader(p)
+// DecodeBatch is the opposite of Batch.Encode. The direct messages share the memory of the input.
+func DecodeBatch(buf []byte) (*Batch, error) {
+	r := wire.NewReader(buf)
 	b := &Batch{Place: ReadPlace(r), Order: Order(r.Byte()), Unheard: r.Bool()}
 	b.Members = frame.ReadStrings(r)
 	b.Room = r.Uint()
@@ -148,7 +148,7 @@ type CallOutput struct {
 const callOutputBytes = 32
 
 // Size returns the bytes that a call output counts for Batch.Room.
-func (n CallOutput) Size() int { return callOutputBytes + len(n.Outcome) }
+func (o CallOutput) Size() int { return callOutputBytes + len(o.Outcome) }
 
 // Answer is the message of a worker to the leader after a superstep.
 type Answer struct {
@@ -158,33 +158,33 @@ type Answer struct {
 	Lost string
 	Exit Exit
 
-	Delivered      uint64 // direct messages that its members have got in this superstep
-	Local          uint64 // direct messages for the next superstep that stay on the worker
-	Votes          uint64 // its members that have voted in this round to stop the loop
+	Delivered      uint64 // number of direct messages that the worker's members have got in this superstep
+	Local          uint64 // number of direct messages for the next superstep that stay on the worker
+	Votes          uint64 // number of its members that have voted in this round to stop the loop
 	CallOutputs    []CallOutput
 	DirectMessages []DirectMessage // for other workers, by the sender's position and then in the order of sending
 }
 
 // Encode returns the bytes of an answer.
 func (a *Answer) Encode() Encoding {
-	p := a.Place.append(nil)
-	p = wire.AppendString(p, a.Lost)
-	p = append(p, byte(a.Exit))
-	p = wire.AppendUint(p, a.Delivered)
-	p = wire.AppendUint(p, a.Local)
-	p = wire.AppendUint(p, a.Votes)
-	p = wire.AppendUint(p, uint64(len(a.CallOutputs)))
-	for _, n := range a.CallOutputs {
-		p = wire.AppendUint(p, uint64(n.Position))
-		p = wire.AppendBytes(p, n.Outcome)
+	buf := a.Place.append(nil)
+	buf = wire.AppendString(buf, a.Lost)
+	buf = append(buf, byte(a.Exit))
+	buf = wire.AppendUint(buf, a.Delivered)
+	buf = wire.AppendUint(buf, a.Local)
+	buf = wire.AppendUint(buf, a.Votes)
+	buf = wire.AppendUint(buf, uint64(len(a.CallOutputs)))
+	for _, output := range a.CallOutputs {
+		buf = wire.AppendUint(buf, uint64(output.Position))
+		buf = wire.AppendBytes(buf, output.Outcome)
 	}
-	return encodeDirectMessages(p, a.DirectMessages)
+	return encodeDirectMessages(buf, a.DirectMessages)
 }
 
-// DecodeAnswer is the opposite of Encode. The call outputs and direct messages share the memory of
-// the input.
-func DecodeAnswer(p []byte) (*Answer, error) {
-	r := wire.NewReader(p)
+// DecodeAnswer is the opposite of Answer.Encode. The call outputs and direct messages share the
+// memory of the input.
+func DecodeAnswer(buf []byte) (*Answer, error) {
+	r := wire.NewReader(buf)
 	a := &Answer{Place: ReadPlace(r), Lost: r.String(), Exit: Exit(r.Byte())}
 	a.Delivered, a.Local, a.Votes = r.Uint(), r.Uint(), r.Uint()
 	outputs := r.Count()

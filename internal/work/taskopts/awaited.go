@@ -40,9 +40,10 @@ func IsAwaited(ctx context.Context) bool { return ctx.Value(awaitedKey{}) != nil
 const leaveTimeout = 2 * time.Second
 
 // LeaveTask tells the farm that the caller has stopped waiting for the call of a method, even if
-// the context has ended. It does nothing for other tasks.
+// the context has ended. The function detach sends that request. LeaveTask does nothing for other
+// tasks.
 func LeaveTask(ctx context.Context, id, call string, detach func(context.Context, string) error) {
-	if kinds.ReceiverOf(call) == "" {
+	if kinds.ReceiverOf(call) == "" { // the task calls no method
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveTimeout)

@@ -4,8 +4,9 @@ import "context"
 
 type checkedKey struct{}
 
-// AfterCheck returns a context for a caller that has checked the code of its maps with package
-// jobcode, and has fitted their inputs with package records. These maps then repeat neither.
+// AfterCheck returns a context for a caller of tasks.Client.Map that has already checked the job's
+// code with package jobcode, and has converted the inputs to the function's parameter type with
+// package records. Map then repeats neither step.
 func AfterCheck(ctx context.Context) context.Context {
 	return context.WithValue(ctx, checkedKey{}, true)
 }

@@ -43,8 +43,9 @@ func ConfiguredEngine() string {
 	return name
 }
 
-// ChooseEngine returns the engine that a cell requests in a namespace with a number of items. The
-// result "" leaves the choice to the namespace.
+// ChooseEngine returns the engine that a cell requests. items is the number of items in the cell's
+// namespace: only an empty namespace gets the default engine. The result "" leaves the choice to
+// the namespace.
 func ChooseEngine(explicit, defaultEngine string, items int) string {
 	if explicit == "" && items == 0 {
 		return defaultEngine
@@ -54,20 +55,20 @@ func ChooseEngine(explicit, defaultEngine string, items int) string {
 
 // RunsCell reports whether an engine runs a submission, which can be nil. Calls of a cell's
 // functions count too, because their subtasks inherit the default engine.
-func RunsCell(s *api.Submit) bool {
-	w := s.GetWork()
-	if w == nil || kinds.Of(s.Kind, w.Handler).Name != kinds.Cell {
+func RunsCell(submit *api.Submit) bool {
+	work := submit.GetWork()
+	if work == nil || kinds.Of(submit.Kind, work.Handler).Name != kinds.Cell {
 		return false
 	}
-	target := kinds.Target{Call: w.Call, HasOtherCode: w.Source != "", InNamespace: s.Namespace != "", InJob: s.Job != ""}
+	target := kinds.Target{Call: work.Call, HasOtherCode: work.Source != "", InNamespace: submit.Namespace != "", InJob: submit.Job != ""}
 	return !kinds.CallsMethod(target)
 }
 
 type followsKey struct{}
 
-// FollowingEngine returns a context with which tasks.Dial creates a client that follows the
-// setting. Other clients ignore it, so the environment of a node does not change the work of its
-// HTTP API.
+// FollowingEngine returns a context with which tasks.Dial creates a client that obeys
+// FARM_ENGINE. Other clients ignore it, so the environment of a node does not change the work of
+// its HTTP API.
 func FollowingEngine(ctx context.Context) context.Context {
 	return context.WithValue(ctx, followsKey{}, true)
 }

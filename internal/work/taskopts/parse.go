@@ -12,9 +12,10 @@ import (
 // Values returns the options that j describes. It reverses Values.JSON. Errors are of the type
 // *Error, and name the field as JSON does. The caller must still check the options.
 func (j *JSON) Values() (*Values, error) {
-	o, in := &Values{}, reflect.ValueOf(j).Elem()
+	values := &Values{}
+	in := reflect.ValueOf(j).Elem()
 	for i := range Table {
-		row, to := o.field(i)
+		row, to := values.field(i)
 		// An option without About has no field in JSON.
 		if row.About == "" || in.FieldByName(row.Name).IsZero() {
 			continue
@@ -39,15 +40,15 @@ func (j *JSON) Values() (*Values, error) {
 			reflect.ValueOf(to).Elem().Set(from)
 		}
 	}
-	if j.Backoff != "" && o.Backoff == 0 { // the JSON has "0s", but in Values 0 means the default
-		o.Backoff = -1 // no wait
+	if j.Backoff != "" && values.Backoff == 0 { // the JSON has "0s", but in Values 0 means the default
+		values.Backoff = noBackoff
 	}
 	var err error
 	// UniqueWhile is either a duration or a word.
-	if o.Unique.For, err = ParseDuration(j.UniqueWhile); err != nil {
-		o.Unique.While = j.UniqueWhile
+	if values.Unique.For, err = ParseDuration(j.UniqueWhile); err != nil {
+		values.Unique.While = j.UniqueWhile
 	}
-	return o, nil
+	return values, nil
 }
 
 // ParseDuration is like time.ParseDuration, but the text can begin with whole days of 24 hours, as
@@ -57,7 +58,7 @@ func ParseDuration(text string) (time.Duration, error) {
 	if !hasDays {
 		return time.ParseDuration(text)
 	}
-	count, err := strconv.ParseUint(number, 10, 16)
+	count, err := strconv.ParseUint(number, 10, 16) // with 16 bits, the days cannot overflow
 	if err != nil {
 		return 0, err
 	}

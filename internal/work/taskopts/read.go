@@ -2,7 +2,7 @@ package taskopts
 
 import "time"
 
-// The timeout is the only option of the read of a deployed object.
+// A read calls a method of a deployed object without a task. Its only option is the timeout.
 const (
 	ReadTimeout    = 30 * time.Second // of a read that states none
 	MaxReadTimeout = 10 * time.Minute

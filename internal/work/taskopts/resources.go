@@ -12,33 +12,33 @@ import (
 // configured otherwise.
 const DefaultTimeout = 10 * time.Minute
 
-// timeout returns the timeout of a request. The default must not end a task that keeps to its
-// stated duration.
-func (o *Values) timeout() time.Duration {
-	if o.Timeout == 0 && 2*o.Duration > DefaultTimeout {
-		return min(2*o.Duration, MaxAhead)
+// timeout returns the timeout for a request, where 0 means the default. A task without a timeout
+// gets twice its stated duration if the default is shorter than that.
+func (v *Values) timeout() time.Duration {
+	if v.Timeout == 0 && 2*v.Duration > DefaultTimeout {
+		return min(2*v.Duration, MaxAhead)
 	}
-	return o.Timeout
+	return v.Timeout
 }
 
 // checkResources checks what the limits in Table do not cover.
-func (o *Values) checkResources() error {
-	switch {
-	case o.Timeout > 0 && o.Duration > o.Timeout:
-		return optionError("Duration", "%v is longer than the timeout of %v, which would end each attempt too early: raise the timeout", o.Duration, o.Timeout)
-	case o.Memory != 0:
-		if err := (resources.Amounts{Memory: o.Memory}).Check(); err != nil {
+func (v *Values) checkResources() error {
+	if v.Timeout > 0 && v.Duration > v.Timeout {
+		return optionError("Duration", "%v is longer than the timeout of %v, which would end each attempt too early: raise the timeout", v.Duration, v.Timeout)
+	}
+	if v.Memory != 0 {
+		if err := (resources.Amounts{Memory: v.Memory}).Check(); err != nil {
 			return optionError("Memory", "%v", err)
 		}
 	}
-	if len(o.Resources) == 0 {
+	if len(v.Resources) == 0 {
 		return nil
 	}
-	if len(o.Resources) > resources.MaxCounted {
-		return optionError("Resources", "there are %d counted resources; the limit is %d", len(o.Resources), resources.MaxCounted)
+	if len(v.Resources) > resources.MaxCounted {
+		return optionError("Resources", "there are %d counted resources; the limit is %d", len(v.Resources), resources.MaxCounted)
 	}
-	for _, name := range slices.Sorted(maps.Keys(o.Resources)) {
-		if err := resources.CheckCount(name, int64(o.Resources[name])); err != nil {
+	for _, name := range slices.Sorted(maps.Keys(v.Resources)) {
+		if err := resources.CheckCount(name, int64(v.Resources[name])); err != nil {
 			return optionError("Resources", "%v", err)
 		}
 	}

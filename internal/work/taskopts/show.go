@@ -18,31 +18,31 @@ type Line struct{ Name, Text string }
 // lineNames has the names of lines that differ from the noun of their option.
 var lineNames = map[string]string{"unique key": "unique", "keep": "kept for"}
 
-// conditionTexts continues a list of tasks, for each value of AfterWhen.
+// conditionTexts has, for each value of AfterWhen, the words that follow the list of tasks.
 var conditionTexts = map[string]string{"all": " succeeded", "any": ", any of them, succeeded", "finished": " ended"}
 
 // Lines returns the options that are set, except for those with the given nouns.
-func (o *Values) Lines(except ...string) (lines []Line) {
+func (v *Values) Lines(except ...string) (lines []Line) {
 	for i := range Table {
-		row, f := o.field(i)
-		if f.IsZero() || slices.Contains(except, row.Noun) {
+		row, field := v.field(i)
+		if field.IsZero() || slices.Contains(except, row.Noun) {
 			continue
 		}
-		name, text := cmp.Or(lineNames[row.Noun], row.Noun), textOf(f)
-		if row.Name == "FailAfterLosses" && o.FailAfterLosses == NeverFail {
+		name, text := cmp.Or(lineNames[row.Noun], row.Noun), textOf(field)
+		if row.Name == "FailAfterLosses" && v.FailAfterLosses == NeverFail {
 			text = "none"
 		}
 		if last := len(lines) - 1; last >= 0 && lines[last].Name == name {
-			lines[last].Text += continuation(row, text)
+			lines[last].Text += continuationText(row, text)
 		} else if text != "" {
-			lines = append(lines, Line{name, text})
+			lines = append(lines, Line{Name: name, Text: text})
 		}
 	}
 	return lines
 }
 
-// continuation returns the text of an option that shares a line with the one before it.
-func continuation(row *Option, text string) string {
+// continuationText returns the text of an option that shares a line with the one before it.
+func continuationText(row *Option, text string) string {
 	switch row.Name {
 	case "AfterWhen":
 		return conditionTexts[text]
@@ -55,8 +55,8 @@ func continuation(row *Option, text string) string {
 }
 
 // textOf returns the value of an option as text.
-func textOf(f reflect.Value) string {
-	switch v := f.Interface().(type) {
+func textOf(field reflect.Value) string {
+	switch v := field.Interface().(type) {
 	case time.Duration:
 		return max(v, 0).String() // a negative Backoff means no wait
 	case time.Time:
@@ -70,7 +70,7 @@ func textOf(f reflect.Value) string {
 	case int64: // Memory is the only int64
 		return resources.FormatSize(v)
 	}
-	return fmt.Sprint(f)
+	return fmt.Sprint(field)
 }
 
 // String returns the key and the time for which a task holds it.
@@ -85,23 +85,24 @@ func (u UniqueKey) String() string {
 }
 
 // JSON returns the options as commands print them with --json.
-func (o *Values) JSON() (j JSON) {
+func (v *Values) JSON() (j JSON) {
 	out := reflect.ValueOf(&j).Elem()
 	for i := range Table {
-		row, f := o.field(i)
-		if row.About == "" || f.IsZero() {
+		row, field := v.field(i)
+		if row.About == "" || field.IsZero() { // an option without About has no field in JSON
 			continue
 		}
-		if to := out.FieldByName(row.Name); to.Type() == f.Type() {
-			to.Set(f)
+		if to := out.FieldByName(row.Name); to.Type() == field.Type() {
+			to.Set(field)
 		} else {
-			to.SetString(textOf(f))
+			to.SetString(textOf(field))
 		}
 	}
 	j.Deadline = cmp.Or(j.Deadline, j.Within) // a schedule shows its Within as the deadline too
-	j.Unique, j.UniqueWhile = o.Unique.Key, o.Unique.While
-	if o.Unique.For > 0 {
-		j.UniqueWhile = o.Unique.For.String()
+	// The unique key has two fields in JSON.
+	j.Unique, j.UniqueWhile = v.Unique.Key, v.Unique.While
+	if v.Unique.For > 0 {
+		j.UniqueWhile = v.Unique.For.String()
 	}
 	return j
 }

@@ -52,6 +52,7 @@ type Option struct {
 	NoSchedule  bool   // a schedule refuses the option
 }
 
+// These are MaxAhead and MaxHorizon in the type of Option.Most.
 const (
 	ahead   = int64(MaxAhead)
 	horizon = int64(MaxHorizon)

@@ -31,8 +31,11 @@ const (
 	// DefaultBackoffMax is the default of the longest wait. If Backoff is more than a
 	// sixteenth of it, the longest wait is 16 times Backoff instead, up to MaxBackoff.
 	DefaultBackoffMax = 5 * time.Minute
-	defaultDoublings  = 4
+	defaultDoublings  = 4 // the factor 16, as a power of two
 )
+
+// noBackoff is a value of the option Backoff that means no wait. Zero would mean the default.
+const noBackoff = -1
 
 // Limits of the tasks that one task submits. They are checked at the time of the
 // submission.
@@ -58,29 +61,31 @@ type Error struct{ Option, Reason string }
 
 func (e *Error) Error() string { return e.Option + ": " + e.Reason }
 
-func optionError(option, f string, a ...any) error { return &Error{option, fmt.Sprintf(f, a...)} }
+func optionError(option, format string, args ...any) error {
+	return &Error{Option: option, Reason: fmt.Sprintf(format, args...)}
+}
 
 // Check returns an *Error if an option is invalid. It does not contact the farm.
-func (o *Values) Check() error {
-	if err := o.checkLimits(); err != nil {
+func (v *Values) Check() error {
+	if err := v.checkLimits(); err != nil {
 		return err
 	}
 	switch {
-	case o.Within > 0 && !o.Deadline.IsZero():
+	case v.Within > 0 && !v.Deadline.IsZero():
 		return optionError("Within", "set either Within or Deadline")
-	case o.Delay > 0 && !o.At.IsZero():
+	case v.Delay > 0 && !v.At.IsZero():
 		return optionError("At", "set either At or Delay")
-	case o.AfterWhen != "" && len(o.After) == 0:
+	case v.AfterWhen != "" && len(v.After) == 0:
 		return optionError("AfterWhen", "it needs at least one task in After")
-	case o.AfterWhen != "" && o.AfterWhen != "all" && o.AfterWhen != "any" && o.AfterWhen != "finished":
-		return optionError("AfterWhen", "%q is unknown: use all, any or finished", o.AfterWhen)
+	case v.AfterWhen != "" && v.AfterWhen != "all" && v.AfterWhen != "any" && v.AfterWhen != "finished":
+		return optionError("AfterWhen", "%q is unknown: use all, any or finished", v.AfterWhen)
 	}
-	for k, v := range o.Labels {
-		if err := kinds.CheckLabel(k, v); err != nil {
+	for key, value := range v.Labels {
+		if err := kinds.CheckLabel(key, value); err != nil {
 			return optionError("Labels", "%v", err)
 		}
 	}
-	return cmp.Or(checkDate("At", o.At), checkDate("Deadline", o.Deadline), o.Unique.check())
+	return cmp.Or(checkDate("At", v.At), checkDate("Deadline", v.Deadline), v.Unique.check())
 }
 
 // SubtaskDelay returns the delay that a subtask gets. A negative delay, as time.Until returns it
@@ -93,36 +98,38 @@ func SubtaskDelay(asked time.Duration) time.Duration {
 	return asked
 }
 
-// CheckLimits returns an *Error if a number or duration is outside the limits of its option. task
-// is as for Of.
+// CheckLimits returns an *Error if a number or duration is outside the limits of its option. The
+// argument points to a struct with options, as for Of.
 func CheckLimits(task any) error { return Of(task).checkLimits() }
 
-func (o *Values) checkLimits() error {
+func (v *Values) checkLimits() error {
 	for i := range Table {
-		row, f := o.field(i)
-		if f.CanInt() && (f.Int() < row.Least || f.Int() > row.Most) {
-			as := func(n int64) reflect.Value { return reflect.ValueOf(n).Convert(f.Type()) }
-			return optionError(row.Name, "%v is out of range: use %v to %v", as(f.Int()), as(row.Least), as(row.Most))
+		row, field := v.field(i)
+		if field.CanInt() && (field.Int() < row.Least || field.Int() > row.Most) {
+			inFieldType := func(n int64) reflect.Value { return reflect.ValueOf(n).Convert(field.Type()) }
+			return optionError(row.Name, "%v is out of range: use %v to %v", inFieldType(field.Int()), inFieldType(row.Least), inFieldType(row.Most))
 		}
 	}
-	return o.checkResources()
+	return v.checkResources()
 }
 
 // CheckSchedule returns an *Error if an option is set that the task of a schedule cannot have.
-func (o *Values) CheckSchedule() error {
+func (v *Values) CheckSchedule() error {
 	for i := range Table {
-		row, f := o.field(i)
-		if row.NoSchedule && !f.IsZero() && (f.Kind() != reflect.Slice || f.Len() > 0) {
+		row, field := v.field(i)
+		isEmptyList := field.Kind() == reflect.Slice && field.Len() == 0
+		if row.NoSchedule && !field.IsZero() && !isEmptyList {
 			return optionError(row.Name, "the task of a schedule cannot have this option")
 		}
 	}
 	return nil
 }
 
-// checkDate refuses the times that a request cannot hold. The farm checks the others with its
-// calendar.
+// checkDate refuses a time that does not fit into a request, which has Unix nanoseconds. Only the
+// farm checks MaxHorizon, with its own clock.
 func checkDate(option string, t time.Time) error {
-	if t.IsZero() || !t.Before(time.Unix(0, 0)) && t.Before(time.Unix(0, math.MaxInt64)) {
+	fits := !t.Before(time.Unix(0, 0)) && t.Before(time.Unix(0, math.MaxInt64))
+	if t.IsZero() || fits {
 		return nil
 	}
 	return optionError(option, "%s is out of range: use a time after 1970 and at most %d days ahead", t.Format(time.RFC3339), MaxHorizon/(24*time.Hour))
@@ -140,7 +147,8 @@ func (u *UniqueKey) check() error {
 	return nil
 }
 
-// A request has Unique, Labels and Resources in other forms.
+// The copiers leave out Unique and Resources, which have other types in a request. A request has no
+// field Labels: its Needs contain the labels.
 var (
 	toRequest   = NewCopier[api.Submit, Values]("Unique", "Resources")
 	fromRequest = NewCopier[Values, api.Submit]("Unique", "Resources")
@@ -148,52 +156,54 @@ var (
 
 // FillRequest checks the options and writes them to a request, with the defaults filled in.
 // It returns the error of Check.
-func (o *Values) FillRequest(s *api.Submit) error {
-	if err := o.Check(); err != nil {
+func (v *Values) FillRequest(submit *api.Submit) error {
+	if err := v.Check(); err != nil {
 		return err
 	}
-	toRequest.Copy(s, o)
-	first, most := o.backoffRange()
-	s.Backoff, s.BackoffMax = int64(first), int64(most)
-	s.Timeout, s.Needs, s.Resources = int64(o.timeout()), kinds.LabelCapabilities(o.Labels), Counts[uint32](o.Resources)
-	if u := o.Unique; u.Key != "" {
-		s.Unique = &api.Unique{Key: u.Key, While: u.While, Period: int64(u.For)}
+	toRequest.Copy(submit, v)
+	first, longest := v.backoffRange()
+	submit.Backoff, submit.BackoffMax = int64(first), int64(longest)
+	submit.Timeout = int64(v.timeout())
+	submit.Needs = kinds.LabelCapabilities(v.Labels)
+	submit.Resources = Counts[uint32](v.Resources)
+	if u := v.Unique; u.Key != "" {
+		submit.Unique = &api.Unique{Key: u.Key, While: u.While, Period: int64(u.For)}
 		if u.For == 0 {
-			s.Unique.While = cmp.Or(u.While, "running")
+			submit.Unique.While = cmp.Or(u.While, "running")
 		}
 	}
 	return nil
 }
 
 // backoffRange returns the wait before the first retry and the longest wait.
-func (o *Values) backoffRange() (first, most time.Duration) {
-	if o.Retries == 0 || o.Backoff < 0 {
+func (v *Values) backoffRange() (first, longest time.Duration) {
+	if v.Retries == 0 || v.Backoff < 0 {
 		return 0, 0
 	}
-	first = cmp.Or(o.Backoff, DefaultBackoff)
-	if o.BackoffMax > 0 || first >= MaxBackoff {
-		return first, max(first, o.BackoffMax)
+	first = cmp.Or(v.Backoff, DefaultBackoff)
+	if v.BackoffMax > 0 || first >= MaxBackoff {
+		return first, max(first, v.BackoffMax)
 	}
 	return first, max(DefaultBackoffMax, min(first<<defaultDoublings, MaxBackoff))
 }
 
 // FromRequest returns the options in a request. It is the inverse of FillRequest.
-func FromRequest(s *api.Submit) (o Values) {
-	if s == nil {
-		return o
+func FromRequest(submit *api.Submit) (values Values) {
+	if submit == nil {
+		return values
 	}
-	fromRequest.Copy(&o, s)
-	o.Resources = Counts[int](s.Resources)
-	if labels, _ := kinds.SplitCapabilities(s.Needs); len(labels) > 0 {
-		o.Labels = labels
+	fromRequest.Copy(&values, submit)
+	values.Resources = Counts[int](submit.Resources)
+	if labels, _ := kinds.SplitCapabilities(submit.Needs); len(labels) > 0 {
+		values.Labels = labels
 	}
-	if u := s.GetUnique(); u != nil {
-		o.Unique = UniqueKey{Key: u.Key, While: u.While, For: time.Duration(u.Period)}
+	if u := submit.GetUnique(); u != nil {
+		values.Unique = UniqueKey{Key: u.Key, While: u.While, For: time.Duration(u.Period)}
 	}
-	if o.Retries > 0 && o.Backoff == 0 {
-		o.Backoff = -1 // a request has the default filled in, so its 0 means no wait
+	if values.Retries > 0 && values.Backoff == 0 {
+		values.Backoff = noBackoff // a request has the default filled in, so its 0 means no wait
 	}
-	return o
+	return values
 }
 
 // maxDerivedBytes is the maximum length of a child ID after the ID of the first ancestor.
@@ -209,8 +219,9 @@ func ChildID(parent string, n int) string {
 	}
 	rest += strconv.Itoa(n)
 	if len(rest) > maxDerivedBytes {
+		const hashBytes = 15 // a multiple of 5, so that base32 adds no padding
 		sum := sha256.Sum256([]byte(parent + "/" + strconv.Itoa(n)))
-		rest = strings.ToLower(base32.StdEncoding.EncodeToString(sum[:15]))
+		rest = strings.ToLower(base32.StdEncoding.EncodeToString(sum[:hashBytes]))
 	}
 	return root + "/" + rest
 }

@@ -90,8 +90,8 @@ func TestBackoffMax(t *testing.T) {
 
 // TestTable checks that each field of Values has one row in Table, which limits it.
 func TestTable(t *testing.T) {
-	if fields := reflect.TypeFor[Values]().NumField(); len(Table) != fields || len(slices.Compact(slices.Sorted(slices.Values(positions)))) != fields {
-		t.Fatalf("Values has %d fields, and the %d rows of Table name these: %v", fields, len(Table), positions)
+	if fields := reflect.TypeFor[Values]().NumField(); len(Table) != fields || len(slices.Compact(slices.Sorted(slices.Values(fieldIndexes)))) != fields {
+		t.Fatalf("Values has %d fields, and the %d rows of Table name these: %v", fields, len(Table), fieldIndexes)
 	}
 	var x Values
 	for i := range Table {

@@ -27,7 +27,7 @@ func (b *Batch) Gather(ctx context.Context) context.Context {
 	return context.WithValue(ctx, batchKey{}, b)
 }
 
-// Flush makes the inquiry for those of the subjects that requests have named, in the given order.
+// Flush makes one inquiry about the gathered subjects that are in the given list, in its order.
 // The requests must have returned.
 func (b *Batch) Flush(ctx context.Context, subjects []string) {
 	var named []string
@@ -42,8 +42,8 @@ func (b *Batch) Flush(ctx context.Context, subjects []string) {
 	}
 }
 
-// Inquire makes an inquiry about a subject if the context has a receiver, or adds it to the
-// context's Batch.
+// Inquire adds a subject to the context's Batch. Without a Batch, it makes the inquiry at once, but
+// only if somebody will show the warnings (see To).
 func Inquire(ctx context.Context, subject string, inquiry Inquiry) {
 	b, _ := ctx.Value(batchKey{}).(*Batch)
 	switch {
@@ -60,5 +60,6 @@ func (b *Batch) add(subject string, inquiry Inquiry) {
 	if b.subjects == nil {
 		b.subjects = map[string]bool{}
 	}
-	b.inquiry, b.subjects[subject] = inquiry, true
+	b.inquiry = inquiry // all requests of a batch have the same
+	b.subjects[subject] = true
 }

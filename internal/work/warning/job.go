@@ -2,11 +2,14 @@ package warning
 
 import "fmt"
 
+// This file has the sentences about the state of a job and of its fold, which combines its results.
+
 // InputName names an input of a job, as in "input 2 (the 3rd)". Positions count from 0, while
 // people and the placeholder {#} count from 1.
 func InputName(position uint64) string {
 	n, suffix := position+1, "th"
-	if last := n % 10; last >= 1 && last <= 3 && n%100/10 != 1 { // 11, 12 and 13 have "th"
+	isTeen := n%100/10 == 1 // 11, 12 and 13 have "th"
+	if last := n % 10; last >= 1 && last <= 3 && !isTeen {
 		suffix = [...]string{"st", "nd", "rd"}[last-1]
 	}
 	return fmt.Sprintf("input %d (the %d%s)", position, n, suffix)
@@ -27,14 +30,15 @@ func CancelledJob(id string, certain bool) string {
 	return fmt.Sprintf(`job %s %s; repeat its command with "--id %[1]s" to continue the job`, id, what)
 }
 
-// WithRerunWarning completes the advice to run a job under a new ID, for errors and warnings. The
-// fields of a job have the bare advice, because scripts can compare them.
+// WithRerunWarning adds the consequences to the advice to run a job under a new ID. It is for
+// errors and warnings. The fields of a job's status have the advice alone, because scripts can
+// compare them.
 func WithRerunWarning(advice string) string {
 	return advice + "; a new job runs all inputs again, and repeats what they have done outside farm"
 }
 
-// StoppedJob returns the sentence about a job that has reached its limit with the given number of
-// failed inputs. The last one is at position.
+// StoppedJob returns the sentence about a job that has exceeded --max-failures with the given
+// number of failed inputs. The last of these inputs has the given position.
 func StoppedJob(id string, position uint64, failed int) string {
 	return fmt.Sprintf("job %s stopped at %s, because more inputs failed than --max-failures %d allows", id, InputName(position), failed-1)
 }

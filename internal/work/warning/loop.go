@@ -9,8 +9,8 @@ import (
 // loop's round. All readers use it: get, gather, a fork, an export and the restore of one
 // namespace.
 //
-// storedRounds has the last stored round if the loop runs with --store-every. remedy tells how to
-// get consistent values; without one, the warning advises waiting.
+// storedRounds has, by ID, the last stored round of each loop with --store-every. remedy tells how
+// to get consistent values; without one, the warning advises waiting.
 func UnfinishedLoop(id string, storedRounds map[string]int, remedy string) string {
 	remedy = cmp.Or(remedy, fmt.Sprintf(`"farm task wait %s" waits for it`, id))
 	if round, ok := storedRounds[id]; ok { // a store can come before the reader's next request

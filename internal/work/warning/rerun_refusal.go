@@ -45,7 +45,7 @@ func (e *RerunError) Unwrap() error { return e.Err }
 
 // Advice returns a line for each way to proceed.
 func (e *RerunError) Advice() []string {
-	lines := []string{"to begin anew: " + e.anew()}
+	lines := []string{"to begin anew: " + e.restartAdvice()}
 	if e.Edited {
 		return lines
 	}
@@ -56,8 +56,9 @@ func (e *RerunError) Advice() []string {
 	return append(lines, "to go on with the present values: "+cmp.Or(e.GoOn, "repeat the call with "+view+" in StepOptions.Resume"))
 }
 
-// anew returns the advice on how to begin anew: the commands to run, and how to start the script.
-func (e *RerunError) anew() string {
+// restartAdvice returns the advice on how to begin anew: the commands to run, and how to start the
+// script.
+func (e *RerunError) restartAdvice() string {
 	var commands []string
 	for _, id := range e.Stop {
 		commands = append(commands, "farm task cancel "+id)
@@ -72,7 +73,7 @@ func (e *RerunError) anew() string {
 		start += " with a new ID for this command"
 	}
 	if len(e.Remove) > 0 {
-		commands = append(commands, e.removal())
+		commands = append(commands, e.removalCommand())
 	}
 	if len(commands) == 0 {
 		return start
@@ -80,7 +81,7 @@ func (e *RerunError) anew() string {
 	return strings.Join(commands, " && ") + ", and " + start
 }
 
-func (e *RerunError) removal() string {
+func (e *RerunError) removalCommand() string {
 	selection := group.Selection(e.Remove)
 	if strings.Contains(selection, "{") { // names have no other character that needs quotes
 		selection = "'" + selection + "'"
@@ -91,16 +92,18 @@ func (e *RerunError) removal() string {
 	return "farm ns remove " + selection
 }
 
-// include adds the advice for another namespace of the same command.
-func (e *RerunError) include(other *RerunError) {
-	e.Stop, e.Remove = union(e.Stop, other.Stop), union(e.Remove, other.Remove)
-	e.CancelTimers, e.KeepsID = e.CancelTimers || other.CancelTimers, e.KeepsID || other.KeepsID
+// merge adds the advice for another namespace of the same command.
+func (e *RerunError) merge(other *RerunError) {
+	e.Stop = union(e.Stop, other.Stop)
+	e.Remove = union(e.Remove, other.Remove)
+	e.CancelTimers = e.CancelTimers || other.CancelTimers
+	e.KeepsID = e.KeepsID || other.KeepsID
 	e.NeedsNewIDs = e.NeedsNewIDs || other.NeedsNewIDs
 }
 
-// union appends the further names that a list lacks.
-func union(list, further []string) []string {
-	for _, name := range further {
+// union appends the names that the list does not have yet.
+func union(list, names []string) []string {
+	for _, name := range names {
 		if !slices.Contains(list, name) {
 			list = append(list, name)
 		}

@@ -20,10 +20,10 @@ import (
 type NamedSets struct {
 	ID, Variable string
 
-	mu      sync.Mutex
-	skipped []string
-	at      time.Time        // of the first set that is skipped
-	refused map[string]error // the answers of the farm
+	mu       sync.Mutex
+	skipped  []string
+	earliest time.Time        // time of the oldest skipped set
+	refused  map[string]error // the farm's refusals, by namespace
 }
 
 type setsKey struct{}
@@ -33,7 +33,7 @@ func (s *NamedSets) Gather(ctx context.Context) context.Context {
 	return context.WithValue(ctx, setsKey{}, s)
 }
 
-// NamedSetsOf returns the receiver of Gather, or nil.
+// NamedSetsOf returns the NamedSets that Gather has put into a context, or nil.
 func NamedSetsOf(ctx context.Context) *NamedSets {
 	s, _ := ctx.Value(setsKey{}).(*NamedSets)
 	return s
@@ -44,8 +44,8 @@ func (s *NamedSets) Skip(namespace string, at time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.skipped = append(s.skipped, namespace)
-	if s.at.IsZero() || at.Before(s.at) {
-		s.at = at
+	if s.earliest.IsZero() || at.Before(s.earliest) {
+		s.earliest = at
 	}
 }
 
@@ -73,8 +73,8 @@ func (s *NamedSets) Notice() string {
 	if len(s.skipped) == 0 {
 		return ""
 	}
-	slices.SortFunc(s.skipped, byNumber)
-	return fmt.Sprintf("the ID %s has already set %s in %s on %s, and is skipped there", s.ID, s.Variable, SomeNames(s.skipped), Date(s.at))
+	slices.SortFunc(s.skipped, byLengthThenName)
+	return fmt.Sprintf("the ID %s has already set %s in %s on %s, and is skipped there", s.ID, s.Variable, SomeNames(s.skipped), Date(s.earliest))
 }
 
 // Conflict returns one error for all refused sets, which wraps sentinel, or nil if there are none.
@@ -82,25 +82,25 @@ func (s *NamedSets) Conflict(sentinel error) error {
 	if len(s.refused) == 0 {
 		return nil
 	}
-	return s.conflictIn(slices.SortedFunc(maps.Keys(s.refused), byNumber), sentinel)
+	return s.conflictIn(slices.SortedFunc(maps.Keys(s.refused), byLengthThenName), sentinel)
 }
 
-// conflictIn words the conflict anew, because the farm's text has only an ID that is derived from
-// the user's.
+// conflictIn returns the conflict for some namespaces. It does not use the text of the farm's
+// refusals, because these name a derived ID that the user does not know.
 func (s *NamedSets) conflictIn(namespaces []string, sentinel error) error {
-	all := &RerunError{Edited: true}
-	all.Err = fmt.Errorf("%w: the ID %s has already set %s in %s to another value", sentinel, s.ID, s.Variable, SomeNames(namespaces))
+	conflict := &RerunError{Edited: true}
+	conflict.Err = fmt.Errorf("%w: the ID %s has already set %s in %s to another value", sentinel, s.ID, s.Variable, SomeNames(namespaces))
 	for _, name := range namespaces {
-		if e, hasAdvice := errors.AsType[*RerunError](s.refused[name]); hasAdvice {
-			all.include(e)
+		if refusal, hasAdvice := errors.AsType[*RerunError](s.refused[name]); hasAdvice {
+			conflict.merge(refusal)
 		}
 	}
-	if len(all.Remove) == 0 {
-		return fmt.Errorf("%w: use another ID for another value", all.Err)
+	if len(conflict.Remove) == 0 { // no removal would free the ID
+		return fmt.Errorf("%w: use another ID for another value", conflict.Err)
 	}
-	slices.SortFunc(all.Remove, byNumber)
-	return all
+	slices.SortFunc(conflict.Remove, byLengthThenName)
+	return conflict
 }
 
-// byNumber orders names so that c9 precedes c10.
-func byNumber(a, b string) int { return cmp.Or(cmp.Compare(len(a), len(b)), cmp.Compare(a, b)) }
+// byLengthThenName orders names so that c9 precedes c10.
+func byLengthThenName(a, b string) int { return cmp.Or(cmp.Compare(len(a), len(b)), cmp.Compare(a, b)) }

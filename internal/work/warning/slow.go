@@ -27,9 +27,10 @@ const (
 // explanation has the words for a cause.
 type explanation struct {
 	verb, reason string
-	remedy       string // empty if the step is necessary or amortised, so that it deserves no warning
+	remedy       string // empty if the slow step is necessary or amortised, so that it deserves no warning
 }
 
+// The verbs of explanations.
 const (
 	loaded  = "loaded"
 	encoded = "encoded"
@@ -63,12 +64,12 @@ var explanations = map[changes.Cause]explanation{
 		"use the engine vm, or a type without interfaces"},
 }
 
-// DescribeSlowStep returns a sentence about a step. size is the size of the variable in words. The
-// cause can come from a later release.
+// DescribeSlowStep returns a sentence about a slow step. size is the size of the variable in words.
+// The cause can come from a later release.
 func DescribeSlowStep(variable, size string, cause changes.Cause) string {
-	e, known := explanations[cause]
+	words, known := explanations[cause]
 	if !known {
 		return fmt.Sprintf("loaded or encoded all of %s (%s), with the cause %q", variable, size, cause)
 	}
-	return fmt.Sprintf("%s all of %s (%s), because %s", e.verb, variable, size, e.reason)
+	return fmt.Sprintf("%s all of %s (%s), because %s", words.verb, variable, size, words.reason)
 }

@@ -36,29 +36,30 @@ type seriesKey struct {
 	cause               changes.Cause
 }
 
-// series describes a row of steps, with the time and the version of the last one.
+// series describes slow steps that repeat each other, with the time and the version of the last
+// one.
 type series struct {
 	steps   int
 	time    time.Time
 	version uint64
 }
 
-// Add counts the steps of an attempt that began at a version of its namespace. It returns a warning
-// once for each namespace, and otherwise "".
+// Add counts the slow steps of an attempt that began at a version of its namespace. It returns a
+// warning once for each namespace, and otherwise "".
 func (w *SlowWatch) Add(steps []*api.SlowStep, version uint64, now time.Time) (warning string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, step := range steps {
-		key := seriesKey{step.Namespace, step.Variable, changes.Cause(step.Cause)}
-		e := explanations[key.cause]
-		if e.remedy == "" || w.warned[key.namespace] {
+		key := seriesKey{namespace: step.Namespace, variable: step.Variable, cause: changes.Cause(step.Cause)}
+		words := explanations[key.cause]
+		if words.remedy == "" || w.warned[key.namespace] {
 			continue
 		}
-		repeats := w.count(key, version, now) >= SlowRepeats
-		if repeats && warning == "" {
+		deservesWarning := w.count(key, version, now) >= SlowRepeats
+		if deservesWarning && warning == "" {
 			w.markWarned(key.namespace)
 			warning = fmt.Sprintf("warning: namespace %s is slow: task after task has %s all of %s, because %s; %s",
-				key.namespace, e.verb, key.variable, e.reason, e.remedy)
+				key.namespace, words.verb, key.variable, words.reason, words.remedy)
 		}
 	}
 	return warning
@@ -66,24 +67,25 @@ func (w *SlowWatch) Add(steps []*api.SlowStep, version uint64, now time.Time) (w
 
 // count adds a step to its series, and returns the length of that series.
 func (w *SlowWatch) count(key seriesKey, version uint64, now time.Time) int {
-	hasEnded := func(_ seriesKey, s series) bool { return now.Sub(s.time) > maxPause }
-	s, known := w.series[key]
+	hasEnded := func(_ seriesKey, current series) bool { return now.Sub(current.time) > maxPause }
+	current, known := w.series[key]
 	if !known && len(w.series) >= maxWatched {
 		maps.DeleteFunc(w.series, hasEnded)
 		if len(w.series) >= maxWatched {
 			return 1 // the table is full, so this series is not counted
 		}
 	}
-	if hasEnded(key, s) || version > s.version+maxVersions {
-		s.steps = 0
+	if hasEnded(key, current) || version > current.version+maxVersions {
+		current.steps = 0
 	}
 	if w.series == nil {
 		w.series = map[seriesKey]series{}
 	}
-	w.series[key] = series{steps: s.steps + 1, time: now, version: version}
-	return s.steps + 1
+	w.series[key] = series{steps: current.steps + 1, time: now, version: version}
+	return current.steps + 1
 }
 
+// markWarned remembers that a namespace has had its warning. A full table starts again empty.
 func (w *SlowWatch) markWarned(namespace string) {
 	if w.warned == nil || len(w.warned) >= maxWatched {
 		w.warned = map[string]bool{}

@@ -18,7 +18,8 @@ func RoughDuration(d time.Duration) string {
 }
 
 // DescribeStraggler returns the sentence about an attempt that takes far longer than is typical.
-// The attempt has count inputs from the position first on. value is its only input, or empty.
+// first is the position of its first input, and count the number of its inputs. value shows the
+// input if there is only one, and can be empty.
 func DescribeStraggler(first, count uint64, value, worker string, age, typical time.Duration) string {
 	subject := fmt.Sprintf("input %d has", first)
 	switch {
@@ -30,13 +31,14 @@ func DescribeStraggler(first, count uint64, value, worker string, age, typical t
 	return fmt.Sprintf("%s run for %v on worker %s, and a typical input takes %s", subject, age.Round(time.Second), worker, RoughDuration(typical))
 }
 
-// Straggler has what decides about the remedy for an attempt that hangs.
+// Straggler has the facts about a slow attempt on which its remedy depends.
 type Straggler struct {
 	Job, Task, Worker string
 	Node              string        // node of the worker, or empty
 	Inputs            uint64        // number of inputs in the task
 	Age               time.Duration // of the attempt
-	// The batch leaves its unstarted inputs to new tasks when its running input ends.
+	// WillYield means that the task, a batch of inputs, leaves its unstarted inputs to new tasks
+	// when its running input ends.
 	WillYield    bool
 	CanSpeculate bool   // the attempt could get a second one beside it if its job had --speculate
 	FailedOn     string // worker on which another attempt has failed meanwhile, or empty
@@ -48,35 +50,35 @@ const yieldGracePeriod = 2 * time.Minute
 
 // StragglerRemedy returns the remedies for a straggler. farm cannot tell slow inputs from a hung
 // machine.
-func StragglerRemedy(o Straggler) string {
-	remedy := forSlowInputs(o)
-	if !o.WillYield || o.Age >= yieldGracePeriod {
-		remedy += "; " + forHungMachine(o)
+func StragglerRemedy(s Straggler) string {
+	remedy := slowInputsRemedy(s)
+	if !s.WillYield || s.Age >= yieldGracePeriod {
+		remedy += "; " + hungMachineRemedy(s)
 	}
 	switch {
-	case o.FailedOn != "":
-		return fmt.Sprintf(`another attempt has failed on worker %s, and "farm task show %s" has the cause; %s`, o.FailedOn, o.Task, remedy)
-	case o.CanSpeculate:
-		return fmt.Sprintf(`%s; if an input may run twice at once and its result is not random, you can instead repeat the command with "--id %s --speculate" among its flags`, remedy, o.Job)
+	case s.FailedOn != "":
+		return fmt.Sprintf(`another attempt has failed on worker %s, and "farm task show %s" has the cause; %s`, s.FailedOn, s.Task, remedy)
+	case s.CanSpeculate:
+		return fmt.Sprintf(`%s; if an input may run twice at once and its result is not random, you can instead repeat the command with "--id %s --speculate" among its flags`, remedy, s.Job)
 	}
 	return remedy
 }
 
-func forSlowInputs(o Straggler) string {
+func slowInputsRemedy(s Straggler) string {
 	switch {
-	case o.WillYield:
+	case s.WillYield:
 		return "one of these inputs may just be slow, and when it ends, farm gives the unstarted ones to free slots"
-	case o.Inputs > 1:
+	case s.Inputs > 1:
 		return `if these inputs are slow themselves, "--chunk 1" lets the next job run them side by side`
 	}
 	return "the input may just be slow"
 }
 
-func forHungMachine(o Straggler) string {
-	if o.Node != "" {
-		return fmt.Sprintf(`if that machine hangs, use "farm node drain %s", and then cancel and retry the job`, o.Node)
+func hungMachineRemedy(s Straggler) string {
+	if s.Node != "" {
+		return fmt.Sprintf(`if that machine hangs, use "farm node drain %s", and then cancel and retry the job`, s.Node)
 	}
-	return fmt.Sprintf(`if that machine hangs, "farm worker stop %s" moves its inputs to other workers`, o.Worker)
+	return fmt.Sprintf(`if that machine hangs, "farm worker stop %s" moves its inputs to other workers`, s.Worker)
 }
 
 // NoSecondAttempts is the warning for a job that asks both for second attempts and for a folder to

@@ -8,12 +8,13 @@ import (
 )
 
 // This file carries the warnings of a successful request to the interface that shows them. For
-// example, the removal of a namespace names the timers that it leaves. The released functions for
-// such requests return only an error.
+// example, the removal of a namespace names the timers that it leaves. The library's functions
+// for such requests return only an error, and their signatures cannot change.
 
 type receiverKey struct{}
 
-// To returns a context whose requests pass their warnings to a function, one at a time.
+// To returns a context whose requests pass their warnings to show, one at a time. That
+// function is the context's receiver.
 func To(ctx context.Context, show func(text string)) context.Context {
 	var mu sync.Mutex
 	return context.WithValue(ctx, receiverKey{}, func(text string) {
@@ -28,11 +29,11 @@ func Wanted(ctx context.Context) bool { return ctx.Value(receiverKey{}) != nil }
 
 // Tell passes on a warning unless it is empty, and reports whether the context has a receiver.
 func Tell(ctx context.Context, text string) bool {
-	show, found := ctx.Value(receiverKey{}).(func(string))
-	if found && text != "" {
+	show, ok := ctx.Value(receiverKey{}).(func(string))
+	if ok && text != "" {
 		show(text)
 	}
-	return found
+	return ok
 }
 
 // Join returns two warnings as one. Each can be empty.

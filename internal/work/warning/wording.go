@@ -43,9 +43,9 @@ func KindOfCause(cause string) string {
 
 // LostWorker reports whether a cause is the loss of a worker, and returns the name of that worker.
 func LostWorker(cause string) (worker string, lost bool) {
-	rest, named := strings.CutPrefix(cause, "worker ")
+	rest, hasPrefix := strings.CutPrefix(cause, "worker ")
 	worker, rest, _ = strings.Cut(rest, " ")
-	if !named || worker == "" || !strings.HasPrefix(rest, "was lost") {
+	if !hasPrefix || worker == "" || !strings.HasPrefix(rest, "was lost") {
 		return "", false
 	}
 	return worker, true

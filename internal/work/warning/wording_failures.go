@@ -2,6 +2,8 @@ package warning
 
 import "strings"
 
+// This file reads the messages of failures that workers have stored. wording.go has the rules.
+
 // standardErrorMark is between the cause of a failure and the lines of standard error.
 const standardErrorMark = " standard error:\n"
 
@@ -51,14 +53,14 @@ func SinglePanic(failure string) string {
 // advice of its own.
 func MissesFile(failure string) bool {
 	failure = strings.ToLower(failure)
-	if strings.HasPrefix(failure, "cannot start ") || strings.Contains(failure, "farm: the sandbox ") { // these have advice of their own
+	if strings.HasPrefix(failure, "cannot start ") || strings.Contains(failure, "farm: the sandbox ") {
 		return false
 	}
 	return strings.Contains(failure, "no such file") || strings.Contains(failure, "permission denied")
 }
 
-// OneLine returns the first line of a failure. If that announces more, as for the standard error of
-// a command, the last line follows.
+// OneLine returns the first line of a failure. If that line ends with a colon, as before the
+// standard error of a command, the last line follows it.
 func OneLine(message string) string {
 	first, rest, _ := strings.Cut(strings.TrimSpace(message), "\n")
 	if rest == "" || !strings.HasSuffix(first, ":") {

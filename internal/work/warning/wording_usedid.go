@@ -9,7 +9,7 @@ import (
 // differently. Bare advice to use another ID would then charge the customer twice. So each such
 // conflict begins with ExistingID, and has AnotherID as its advice.
 
-// bareAdvice ends some texts that the scheduler stores.
+// bareAdvice is the advice without its caveat. It ends some texts that the scheduler stores.
 const bareAdvice = "use another ID"
 
 // AnotherID is the advice for a request whose ID is in use.

@@ -20,7 +20,7 @@ func (e *advised) Error() string { return Join(e.cause.Error(), e.advice) }
 func (e *advised) Unwrap() error { return e.cause }
 
 // Add returns an error that wraps cause, and whose text ends with the advice.
-func Add(cause error, advice string) error { return &advised{cause, advice} }
+func Add(cause error, advice string) error { return &advised{cause: cause, advice: advice} }
 
 // Split returns the text of an error without the advice of Add, and that advice. The advice is
 // empty if the error has none, or if a wrapper has put something after it.

@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// The codes. Scripts read them, so they never change.
+// The codes of cautions, which the table texts explains. Scripts read them, so they never change.
 const (
 	Seen        = "seen"
 	Unique      = "unique"
@@ -35,7 +35,8 @@ var texts = map[string]string{
 	Refused:     "farm refuses to retry it",
 }
 
-// Acceptable returns the codes that the retry of a selection can accept, sorted.
+// Acceptable returns the codes that a user can accept, sorted. The retry of a selection includes a
+// task whose cautions are all accepted.
 func Acceptable() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(texts)), func(code string) bool { return code == Refused })
 }

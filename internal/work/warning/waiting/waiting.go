@@ -1,7 +1,7 @@
 // Package waiting defines the causes for which work waits, and their remedies. The scheduler finds
-// the cause of each task, and package taskindex chooses the one of a job.
+// the cause of each task, and package taskindex chooses the cause that is shown for a job.
 //
-// To explain the lack of a new capability, add a row to lacks.
+// To explain the lack of a new capability, add a row to missingCapabilities.
 package waiting
 
 import "strings"
@@ -59,17 +59,17 @@ const Repair = `"farm status" names the failed tasks: after their retry or remov
 // Unpause is the remedy for FarmPaused.
 const Unpause = `an administrator ends the pause with "farm restore --unpause"`
 
-// lack describes the capabilities that begin with a prefix. In remedy, "%s" stands for the rest of
-// the capability, and "%a" for the flag --allow with the kind of work.
-type lack struct {
+// missingCapability describes the capabilities that begin with a prefix. In remedy, "%s" stands for
+// the rest of the capability, and "%a" for the flag --allow with the kind of work.
+type missingCapability struct {
 	prefix string
 	cause  Cause
 	remedy string
 }
 
-// lacks is ordered by importance: a worker that allows nothing has no grants either. A row has no
-// remedy if the description of the task's reason contains it.
-var lacks = []lack{
+// missingCapabilities is ordered by importance: a worker that allows nothing has no grants either.
+// A row has no remedy if the description of the task's reason contains it.
+var missingCapabilities = []missingCapability{
 	{"kind:", Kind, ""},
 	{"handler:", Handler, "start a program that serves the handler %s"},
 	{"arch:", Arch, ""},
@@ -79,18 +79,18 @@ var lacks = []lack{
 	{"level:", Level, "upgrade a worker to a version of farm with feature level %s"},
 }
 
-// Lacking returns the cause and the remedy for a task whose needs no single worker meets. Its first
-// argument lists the needs that no worker has at all. Its second is a word such as "commands" if
-// workers must allow the kind of work.
-func Lacking(missing []string, allowed string) (cause Cause, remedy string) {
+// Lacking returns the cause and the remedy for a task whose needs no single worker meets. missing
+// lists the needs that no worker has at all. allowWord is the value for --allow that the kind of
+// work requires, such as "commands", or empty.
+func Lacking(missing []string, allowWord string) (cause Cause, remedy string) {
 	flag := ""
-	if allowed != "" {
-		flag = "--allow " + allowed + " "
+	if allowWord != "" {
+		flag = "--allow " + allowWord + " "
 	}
-	for _, l := range lacks {
+	for _, row := range missingCapabilities {
 		for _, need := range missing {
-			if rest, ok := strings.CutPrefix(need, l.prefix); ok {
-				return l.cause, strings.NewReplacer("%s", rest, "%a", flag).Replace(l.remedy)
+			if rest, ok := strings.CutPrefix(need, row.prefix); ok {
+				return row.cause, strings.NewReplacer("%s", rest, "%a", flag).Replace(row.remedy)
 			}
 		}
 	}

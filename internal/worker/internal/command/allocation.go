@@ -20,16 +20,17 @@ import (
 // commands of that job the environment that a script has under sbatch. Usually several commands
 // share the allocation, so each gets variables that describe only its share.
 
-// slurmTemp is Slurm's default for TMPDIR, which shows no choice of the site.
+// slurmTemp is Slurm's default for TMPDIR. Any other value is a choice of the site.
 const slurmTemp = "/tmp"
 
-// ownAllocation has the parts of these commands' environment that are the same for all inputs.
+// ownAllocation is an allocation that was made for one job of farm. It has the parts of the
+// commands' environment that are the same for all inputs.
 type ownAllocation struct {
 	*batch.Allocation
-	here []string // replaces Executor.commonHere and the variables that the job has stored
+	hereEnv []string // for commands with --here, in place of Executor.hereEnv and the client's variables
 
 	folders  *siteFolders
-	prolog   string       // path of batch.PrologProgram; empty if the worker needs none, or could not write it
+	prolog   string       // path of the script that srun runs before each task; empty if needless or not installed
 	attempts atomic.Int64 // number of attempts that have begun
 }
 
@@ -38,29 +39,30 @@ func findOwnAllocation(cfg Config) *ownAllocation {
 	if cfg.SlurmJob == "" {
 		return nil
 	}
-	a := &ownAllocation{Allocation: batch.Read(os.Environ()), here: hereVariables(cfg)}
+	alloc := &ownAllocation{Allocation: batch.Read(os.Environ()), hereEnv: hereVariables(cfg)}
+	// The commands inherit the worker's variables, except for those that farm sets for each run.
 	setForRuns := slices.Concat(gpuVariables, []string{"PWD", "TMPDIR", intelDevices})
 	if !cfg.Whole {
 		setForRuns = slices.Concat(setForRuns, threadVariables, poolVariables)
 	}
 	host, _ := os.Hostname() // Linux always has one
-	for _, v := range a.Others(host) {
-		if name, _, _ := strings.Cut(v, "="); !slices.Contains(setForRuns, name) {
-			a.here = setVariable(a.here, len(a.here), v)
+	for _, variable := range alloc.Others(host) {
+		if name, _, _ := strings.Cut(variable, "="); !slices.Contains(setForRuns, name) {
+			alloc.hereEnv = setVariable(alloc.hereEnv, len(alloc.hereEnv), variable)
 		}
 	}
 	// With the whole allocation, the command gets the site's own folders, and no copies.
 	if cfg.Whole {
-		a.folders = &siteFolders{}
-		return a
+		alloc.folders = &siteFolders{}
+		return alloc
 	}
 	mounts, _ := os.ReadFile("/proc/self/mountinfo") // Linux always has it
-	a.folders = findSiteFolders(a.SitePaths(), a.JobMounts(string(mounts)))
+	alloc.folders = findSiteFolders(alloc.SitePaths(), alloc.JobMounts(string(mounts)))
 	var err error
-	if a.prolog, err = installProlog(); err != nil {
-		a.folders.doubt = cmp.Or(a.folders.doubt, fmt.Sprintf("inside srun, the inputs in an allocation can share folders and GPUs, because farm cannot write its prolog: %.200v", err))
+	if alloc.prolog, err = installProlog(); err != nil {
+		alloc.folders.fixedWarning = cmp.Or(alloc.folders.fixedWarning, fmt.Sprintf("inside srun, the inputs in an allocation can share folders and GPUs, because farm cannot write its prolog: %.200v", err))
 	}
-	return a
+	return alloc
 }
 
 // installProlog returns the path of batch.PrologProgram. It lies beside the binary, where programs
@@ -74,12 +76,12 @@ func installProlog() (string, error) {
 	if text, _ := os.ReadFile(path); string(text) == batch.PrologProgram {
 		return path, nil
 	}
-	part := path + "." + rand.Text()
-	defer os.Remove(part)
-	if err := os.WriteFile(part, []byte(batch.PrologProgram), 0o700); err != nil {
+	tempPath := path + "." + rand.Text()
+	defer os.Remove(tempPath)
+	if err := os.WriteFile(tempPath, []byte(batch.PrologProgram), 0o700); err != nil {
 		return "", err
 	}
-	if err := os.Rename(part, path); err != nil {
+	if err := os.Rename(tempPath, path); err != nil {
 		return "", err
 	}
 	return path, nil
@@ -87,78 +89,78 @@ func installProlog() (string, error) {
 
 // ownsAllocation reports whether the allocation belongs to the job of the attempt. The variables of
 // the user can have secrets, which no other job may see.
-func (x *execution) ownsAllocation() bool {
-	return x.allocation != nil && x.attempt.Assign.Job == x.cfg.SlurmJob
+func (ex *execution) ownsAllocation() bool {
+	return ex.allocation != nil && ex.attempt.Assign.Job == ex.cfg.SlurmJob
 }
 
 // hasWholeAllocation reports whether the attempt has a job of Slurm to itself.
-func (x *execution) hasWholeAllocation() bool { return x.ownsAllocation() && x.cfg.Whole }
+func (ex *execution) hasWholeAllocation() bool { return ex.ownsAllocation() && ex.cfg.Whole }
 
 // isBatchJob reports whether the command must find the same environment as under sbatch, so that
 // farm does not limit its threads.
-func (x *execution) isBatchJob() bool { return x.here != nil && x.hasWholeAllocation() }
+func (ex *execution) isBatchJob() bool { return ex.here != nil && ex.hasWholeAllocation() }
 
 // cpus returns the number of CPUs of the attempt.
-func (x *execution) cpus() int {
-	if x.hasWholeAllocation() {
-		return x.allocation.Whole().CPUs
+func (ex *execution) cpus() int {
+	if ex.hasWholeAllocation() {
+		return ex.allocation.Whole().CPUs
 	}
-	return max(int(x.attempt.Grant.CPUs), 1)
+	return max(int(ex.attempt.Grant.CPUs), 1)
 }
 
-// tempFolder returns the value of TMPDIR.
-func (x *execution) tempFolder(folder *workdir.Folder) string {
-	if x.isBatchJob() && os.Getenv("TMPDIR") != slurmTemp {
+// tempFolder returns the value of TMPDIR. A batch job keeps a TMPDIR that the site has chosen.
+func (ex *execution) tempFolder(folder *workdir.Folder) string {
+	if ex.isBatchJob() && os.Getenv("TMPDIR") != slurmTemp {
 		return cmp.Or(os.Getenv("TMPDIR"), folder.Scratch())
 	}
 	return folder.Scratch()
 }
 
 // share returns the attempt's part of the allocation.
-func (x *execution) share() batch.Share {
-	if x.hasWholeAllocation() {
-		return x.allocation.Whole()
+func (ex *execution) share() batch.Share {
+	if ex.hasWholeAllocation() {
+		return ex.allocation.Whole()
 	}
-	grant := x.attempt.Grant
-	share := batch.Share{CPUs: x.cpus(), Memory: grant.Memory}
+	grant := ex.attempt.Grant
+	share := batch.Share{CPUs: ex.cpus(), Memory: grant.Memory}
 	for _, device := range grant.Units[gpuResource] {
-		share.GPUs = append(share.GPUs, slices.Index(x.cfg.GPUs, device))
+		share.GPUs = append(share.GPUs, slices.Index(ex.cfg.GPUs, device))
 	}
 	return share
 }
 
-// copySiteFolders sets x.folders. The caller must release them, also after an error.
-func (x *execution) copySiteFolders() (err error) {
-	if x.ownsAllocation() {
-		x.allocation.attempts.Add(1)
-		x.folders, err = x.allocation.folders.copyFor(x.attempt.Work.First)
+// copySiteFolders sets ex.siteCopies. The caller must release the copies, also after an error.
+func (ex *execution) copySiteFolders() (err error) {
+	if ex.ownsAllocation() {
+		ex.allocation.attempts.Add(1)
+		ex.siteCopies, err = ex.allocation.folders.copyFor(ex.attempt.Work.First)
 	}
 	return err
 }
 
-// gpuAlarm returns the path of the file that the prolog creates if srun gives a step the GPU of
+// gpuAlarmPath returns the path of the file that the prolog creates if srun gives a step the GPU of
 // another input.
-func gpuAlarm(folder *workdir.Folder) string { return filepath.Join(folder.Temp(), "foreign-gpu") }
+func gpuAlarmPath(folder *workdir.Folder) string { return filepath.Join(folder.Temp(), "foreign-gpu") }
 
-// addSlurm adds the variables of the allocation to env.
-func (x *execution) addSlurm(env []string, folder *workdir.Folder) []string {
-	share := x.share()
-	own := len(env) // only the variables before this index are replaced
-	for _, v := range x.allocation.Variables(share) {
-		env = setVariable(env, own, v)
+// addSlurmVariables adds the variables of the allocation to env.
+func (ex *execution) addSlurmVariables(env []string, folder *workdir.Folder) []string {
+	share := ex.share()
+	replaceable := len(env) // only the variables before this index are replaced
+	for _, v := range ex.allocation.Variables(share) {
+		env = setVariable(env, replaceable, v)
 	}
 	if end := os.Getenv(batch.EndVariable); end != "" { // it may have moved since the start of the worker
 		env = setVariable(env, len(env), batch.EndVariable+"="+end)
 	}
-	for name, path := range x.folders.variables {
+	for name, path := range ex.siteCopies.variables {
 		if hasVariable(env, name) { // a command in a private folder lacks the variables of the site
 			env = setVariable(env, len(env), name+"="+path)
 		}
 	}
-	for _, v := range x.prologVariables(env, share, folder) {
+	for _, v := range ex.prologVariables(env, share, folder) {
 		env = setVariable(env, len(env), v)
 	}
-	if x.isBatchJob() {
+	if ex.isBatchJob() {
 		return env
 	}
 	// Beside the variables of Slurm, Open MPI counts tasks instead of CPUs, and would refuse
@@ -173,53 +175,53 @@ func (x *execution) addSlurm(env []string, folder *workdir.Folder) []string {
 
 // prologVariables returns the variables with which the tasks of srun keep the folders of their
 // input, and report foreign GPUs.
-func (x *execution) prologVariables(env []string, share batch.Share, folder *workdir.Folder) []string {
-	if x.allocation.prolog == "" {
+func (ex *execution) prologVariables(env []string, share batch.Share, folder *workdir.Folder) []string {
+	if ex.allocation.prolog == "" {
 		return nil
 	}
-	p := batch.Prolog{Program: x.allocation.prolog, Paths: map[string]string{}, Share: share, Alarm: gpuAlarm(folder)}
-	maps.Copy(p.Paths, x.folders.variables)
+	prolog := batch.Prolog{Program: ex.allocation.prolog, Paths: map[string]string{}, Share: share, Alarm: gpuAlarmPath(folder)}
+	maps.Copy(prolog.Paths, ex.siteCopies.variables)
 	if os.Getenv("TMPDIR") != slurmTemp {
-		p.Paths["TMPDIR"] = folder.Scratch()
+		prolog.Paths["TMPDIR"] = folder.Scratch()
 	}
 	for _, v := range env {
 		if next, ok := strings.CutPrefix(v, batch.PrologVariable+"="); ok {
-			p.Next = next
+			prolog.Next = next // farm's prolog takes the place of this one, and then runs it
 		}
 	}
-	return x.allocation.PrologVariables(p)
+	return ex.allocation.PrologVariables(prolog)
 }
 
-// noteSharing tells the user if the inputs in an allocation may have shared a folder or a GPU,
+// warnOfSharing tells the user if the inputs in an allocation may have shared a folder or a GPU,
 // which jobs of sbatch would not do.
-func (x *execution) noteSharing(output *subprocess.Output, folder *workdir.Folder) {
-	if !x.ownsAllocation() {
+func (ex *execution) warnOfSharing(output *subprocess.Output, folder *workdir.Folder) {
+	if !ex.ownsAllocation() {
 		return
 	}
-	hasForeignGPU := os.Remove(gpuAlarm(folder)) == nil // the alarm file exists
-	if x.allocation.attempts.Load() < 2 {               // a single attempt cannot have shared anything
+	hasForeignGPU := os.Remove(gpuAlarmPath(folder)) == nil // the alarm file exists
+	if ex.allocation.attempts.Load() < 2 {                  // a single attempt cannot have shared anything
 		return
 	}
-	warnings := []string{x.allocation.folders.warning(x.here.GetFolder().GetPath()), x.folders.warning()}
+	warnings := []string{ex.allocation.folders.warning(ex.here.GetFolder().GetPath()), ex.siteCopies.warning()}
 	if hasForeignGPU {
 		warnings = append(warnings, "srun has given an input another GPU than its own, so two inputs can have shared a GPU; "+
 			"that is harmless if the script uses GPUs only inside srun and without --overlap; otherwise start its GPU programs without srun")
 	}
 	for i, text := range slices.DeleteFunc(warnings, func(text string) bool { return text == "" }) {
 		if i == 0 {
-			x.attempt.Notice = "warning: " + text
+			ex.attempt.Notice = "warning: " + text
 		} else { // an attempt has only one notice
 			output.Append("farm: warning: " + text)
 		}
 	}
 }
 
-// noteHiddenGPUs tells the user if a command cannot see the GPUs of an allocation, for which the
+// warnOfHiddenGPUs tells the user if a command cannot see the GPUs of an allocation, for which the
 // account pays.
-func (x *execution) noteHiddenGPUs() {
-	a := &x.attempt
-	hasGPUs := len(x.visibleGPUs()) > 0 || hasVariable(a.Work.Env, "CUDA_VISIBLE_DEVICES")
-	if len(x.cfg.GPUs) > 0 && !hasGPUs && os.Getenv("SLURM_JOB_ID") != "" {
-		a.Notice = cmp.Or(a.Notice, "warning: the command sees none of the GPUs in the allocation of worker "+x.cfg.Worker+"; --resource gpu=1 gives it one")
+func (ex *execution) warnOfHiddenGPUs() {
+	a := &ex.attempt
+	hasGPUs := len(ex.visibleGPUs()) > 0 || hasVariable(a.Work.Env, "CUDA_VISIBLE_DEVICES")
+	if len(ex.cfg.GPUs) > 0 && !hasGPUs && os.Getenv("SLURM_JOB_ID") != "" {
+		a.Notice = cmp.Or(a.Notice, "warning: the command sees none of the GPUs in the allocation of worker "+ex.cfg.Worker+"; --resource gpu=1 gives it one")
 	}
 }

@@ -30,7 +30,7 @@ func TestAllocationBelongsToOneJob(t *testing.T) {
 func TestOwnVariablesKeepTheirMeaning(t *testing.T) {
 	for name, want := range map[string][]string{"SITE": {"9"}, "PATH": {"9"}, "OMP_NUM_THREADS": nil, "RAYON_NUM_THREADS": nil, "TMPDIR": nil, "FARM_WORKER_TOKEN": nil} {
 		t.Setenv(name, "9")
-		if got := valuesOf(findOwnAllocation(Config{SlurmJob: "j"}).here, name); !slices.Equal(got, want) {
+		if got := valuesOf(findOwnAllocation(Config{SlurmJob: "j"}).hereEnv, name); !slices.Equal(got, want) {
 			t.Errorf("commands inherit %s as %q, want %q", name, got, want)
 		}
 	}

@@ -13,8 +13,8 @@ import (
 // others leave idle. This file notices when several commands bind themselves to the same cores, and
 // warns the user.
 
-// bindingPause is the time between two looks at the bindings.
-const bindingPause = time.Second
+// bindingCheckInterval is the time between two checks of the bindings.
+const bindingCheckInterval = time.Second
 
 const crowdingText = "inputs have bound themselves to the same core, and slow each other down; " +
 	"turn the binding off, as with OMP_PROC_BIND=false or mpirun --bind-to none, or use farm run --slurm with --own-allocation"
@@ -22,51 +22,52 @@ const crowdingText = "inputs have bound themselves to the same core, and slow ea
 // watchBindings looks for crowded CPUs until ctx ends. The log shows them long before the end of
 // the commands.
 func (e *Executor) watchBindings(ctx context.Context) {
-	for told := false; ; {
+	hasWarned := false
+	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(bindingPause):
+		case <-time.After(bindingCheckInterval):
 		}
-		if e.findCrowded() && !told {
+		if e.markCrowded() && !hasWarned {
 			e.Log.Warn(crowdingText)
-			told = true
+			hasWarned = true
 		}
 	}
 }
 
-// findCrowded marks the commands that are bound to the same CPUs, if these CPUs are fewer than the
+// markCrowded marks the commands that are bound to the same CPUs, if these CPUs are fewer than the
 // commands need together. It reports whether there are any.
-func (e *Executor) findCrowded() (found bool) {
+func (e *Executor) markCrowded() (anyCrowded bool) {
 	e.Agent.Lock()
 	defer e.Agent.Unlock()
-	bound := map[sandbox.Binding][]*execution{}
-	needed := map[sandbox.Binding]int{}
-	for x := range e.running {
-		b := x.tree.Binding()
-		// Only a binding that has lasted since the last look counts, because some libraries visit
+	commandsOn := map[sandbox.Binding][]*execution{}
+	cpusNeeded := map[sandbox.Binding]int{}
+	for ex := range e.running {
+		binding := ex.tree.Binding()
+		// Only a binding that has lasted since the last check counts, because some libraries visit
 		// each core for a moment when they start.
-		if b.CPUs > 0 && b == x.binding {
-			bound[b] = append(bound[b], x)
-			needed[b] += x.cpus()
+		if binding.CPUs > 0 && binding == ex.binding {
+			commandsOn[binding] = append(commandsOn[binding], ex)
+			cpusNeeded[binding] += ex.cpus()
 		}
-		x.binding = b
+		ex.binding = binding
 	}
-	for b, commands := range bound {
-		if len(commands) < 2 || needed[b] <= b.CPUs {
+	for binding, commands := range commandsOn {
+		if len(commands) < 2 || cpusNeeded[binding] <= binding.CPUs {
 			continue
 		}
-		found = true
-		for _, x := range commands {
-			x.crowded = true
+		anyCrowded = true
+		for _, ex := range commands {
+			ex.crowded = true
 		}
 	}
-	return found
+	return anyCrowded
 }
 
-// noteCrowding tells the user if findCrowded has marked the command.
-func (x *execution) noteCrowding() {
-	if x.crowded {
-		x.attempt.Notice = cmp.Or(x.attempt.Notice, "warning: "+crowdingText)
+// warnOfCrowding tells the user if markCrowded has marked the command.
+func (ex *execution) warnOfCrowding() {
+	if ex.crowded {
+		ex.attempt.Notice = cmp.Or(ex.attempt.Notice, "warning: "+crowdingText)
 	}
 }

@@ -12,6 +12,7 @@ import (
 )
 
 var (
+	// folderVariables name the folders of a run.
 	folderVariables = []string{"PWD", "HOME", "TMPDIR"}
 	// threadVariables keep libraries from starting a thread for each processor of the machine.
 	threadVariables = []string{"OMP_NUM_THREADS", "OPENBLAS_NUM_THREADS", "MKL_NUM_THREADS", "GOMAXPROCS"}
@@ -22,7 +23,7 @@ const (
 	unbuffered  = "PYTHONUNBUFFERED=1" // so that "farm logs -f" shows each line
 )
 
-// commonVariables returns the variables that all commands of a worker get. The variables that
+// commonVariables returns the variables of all commands in private folders. The variables that
 // commands inherit from the worker replace farm's defaults.
 func commonVariables(cfg Config) []string {
 	defaults := []string{
@@ -38,40 +39,43 @@ func commonVariables(cfg Config) []string {
 }
 
 // environment returns the variables of the attempt. Those of the task replace farm's own.
-func (x *execution) environment(folder *workdir.Folder) []string {
-	a := &x.attempt
+func (ex *execution) environment(folder *workdir.Folder) []string {
+	attempt := &ex.attempt
 	env := make([]string, 0, 32)
 	switch {
-	case x.here == nil:
-		env = append(append(env, x.common...), "PWD="+folder.Path(), "HOME="+x.home)
-	case x.ownsAllocation():
-		env = append(append(env, x.allocation.here...), "PWD="+x.here.Folder.Path)
+	case ex.here == nil: // a private folder
+		env = append(env, ex.privateEnv...)
+		env = append(env, "PWD="+folder.Path(), "HOME="+ex.home)
+	case ex.ownsAllocation():
+		env = append(env, ex.allocation.hereEnv...)
+		env = append(env, "PWD="+ex.here.Folder.Path)
 	default:
-		env = addHere(append(env, x.commonHere...), x.here)
+		env = append(env, ex.hereEnv...)
+		env = addClientVariables(env, ex.here)
 	}
-	if x.ownsAllocation() {
-		env = x.addSlurm(env, folder)
+	if ex.ownsAllocation() {
+		env = ex.addSlurmVariables(env, folder)
 	}
-	env = append(env, "TMPDIR="+x.tempFolder(folder), "FARM_TASK="+a.Task, "FARM_ATTEMPT="+strconv.Itoa(int(a.Number)))
-	if a.Assign.Job != "" {
-		env = append(env, "FARM_JOB="+a.Assign.Job)
+	env = append(env, "TMPDIR="+ex.tempFolder(folder), "FARM_TASK="+attempt.Task, "FARM_ATTEMPT="+strconv.Itoa(int(attempt.Number)))
+	if attempt.Assign.Job != "" {
+		env = append(env, "FARM_JOB="+attempt.Assign.Job)
 	}
-	env = append(env, "FARM_CPUS="+strconv.Itoa(x.cpus()))
-	if !x.isBatchJob() {
-		env = x.addForLibraries(env)
+	env = append(env, "FARM_CPUS="+strconv.Itoa(ex.cpus()))
+	if !ex.isBatchJob() {
+		env = ex.addLibraryVariables(env)
 	}
-	if a.Grant.Memory > 0 {
-		env = append(env, "FARM_MEMORY="+strconv.FormatInt(a.Grant.Memory, 10))
+	if attempt.Grant.Memory > 0 {
+		env = append(env, "FARM_MEMORY="+strconv.FormatInt(attempt.Grant.Memory, 10))
 	}
-	for _, name := range slices.Sorted(maps.Keys(a.Grant.Units)) {
-		env = append(env, "FARM_RESOURCE_"+strings.Map(inVariable, strings.ToUpper(name))+"="+strings.Join(a.Grant.Units[name], ","))
+	for _, name := range slices.Sorted(maps.Keys(attempt.Grant.Units)) {
+		env = append(env, "FARM_RESOURCE_"+strings.Map(variableNameRune, strings.ToUpper(name))+"="+strings.Join(attempt.Grant.Units[name], ","))
 	}
-	if len(x.cfg.GPUs) > 0 {
-		env = append(env, x.gpuEnvironment()...)
+	if len(ex.cfg.GPUs) > 0 {
+		env = append(env, ex.gpuEnvironment()...)
 	}
-	own := len(env) // the task can replace only the variables before this index
-	for _, v := range a.Work.Env {
-		env = setVariable(env, own, v)
+	replaceable := len(env) // the task can replace only the variables before this index
+	for _, v := range attempt.Work.Env {
+		env = setVariable(env, replaceable, v)
 	}
 	return env
 }
@@ -79,8 +83,8 @@ func (x *execution) environment(folder *workdir.Folder) []string {
 // checkExported returns an error if env lacks a variable that the command reads, and that its user
 // has exported. The worker is then unfit for the task, because another one may pass the variable
 // on.
-func (x *execution) checkExported(env []string) error {
-	lacking := slices.DeleteFunc(slices.Clone(x.attempt.Work.Exported), func(name string) bool { return hasVariable(env, name) })
+func (ex *execution) checkExported(env []string) error {
+	lacking := slices.DeleteFunc(slices.Clone(ex.attempt.Work.Exported), func(name string) bool { return hasVariable(env, name) })
 	if len(lacking) == 0 {
 		return nil
 	}
@@ -89,12 +93,12 @@ func (x *execution) checkExported(env []string) error {
 		Advice:  "add --env " + strings.Join(lacking, " --env ") + ", or write ${" + lacking[0] + ":-} if it may be empty"})
 }
 
-// addForLibraries adds the variables that libraries read to env.
-func (x *execution) addForLibraries(env []string) []string {
+// addLibraryVariables adds the variables that libraries read to env.
+func (ex *execution) addLibraryVariables(env []string) []string {
 	for _, name := range threadVariables {
-		env = append(env, name+"="+strconv.Itoa(x.cpus()))
+		env = append(env, name+"="+strconv.Itoa(ex.cpus()))
 	}
-	for _, v := range x.libraryVariables() {
+	for _, v := range ex.libraryVariables() {
 		if name, _, _ := strings.Cut(v, "="); !hasVariable(env, name) {
 			env = append(env, v)
 		}
@@ -102,21 +106,21 @@ func (x *execution) addForLibraries(env []string) []string {
 	return env
 }
 
-// setVariable adds v, which has the form NAME=VALUE, to env. If one of the first n elements has the
-// same name, v replaces that element instead.
-func setVariable(env []string, n int, v string) []string {
-	prefix := v[:strings.IndexByte(v, '=')+1]
-	i := slices.IndexFunc(env[:n], func(old string) bool { return strings.HasPrefix(old, prefix) })
+// setVariable adds a variable in the form NAME=VALUE to env, or replaces an element with the same
+// name. Only the elements of env[:replaceable] can be replaced.
+func setVariable(env []string, replaceable int, variable string) []string {
+	prefix := variable[:strings.IndexByte(variable, '=')+1]
+	i := slices.IndexFunc(env[:replaceable], func(old string) bool { return strings.HasPrefix(old, prefix) })
 	if i < 0 {
-		return append(env, v)
+		return append(env, variable)
 	}
-	env[i] = v
+	env[i] = variable
 	return env
 }
 
-// inVariable returns the character that stands for r in the name of a variable.
-func inVariable(r rune) rune {
-	if 'A' <= r && r <= 'Z' || '0' <= r && r <= '9' {
+// variableNameRune returns the character that stands for r in the name of a variable.
+func variableNameRune(r rune) rune {
+	if ('A' <= r && r <= 'Z') || ('0' <= r && r <= '9') {
 		return r
 	}
 	return '_'

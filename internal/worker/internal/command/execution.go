@@ -17,6 +17,7 @@ import (
 	"farm/internal/base/memory"
 	"farm/internal/base/memory/headroom"
 	"farm/internal/command/argv"
+	"farm/internal/command/named"
 	"farm/internal/sandbox"
 	"farm/internal/sandbox/confine"
 	"farm/internal/work/mapjob"
@@ -26,6 +27,16 @@ import (
 	"farm/internal/worker/internal/subprocess"
 	"farm/internal/worker/internal/workdir"
 )
+
+// This file runs one attempt of a command, in a goroutine of its own:
+//
+//	run              ends the attempt with a report
+//	  runInFolder    prepares the folders and standard input
+//	    execute      starts the processes, waits for them, and judges their end
+//	    collect      turns standard output and the created files into the report
+//
+// An error of these functions is either a failure of the task (see fail), or a fault of the worker,
+// after which the task goes back to the farm without using a retry.
 
 const (
 	// Grace is the time between SIGTERM and SIGKILL.
@@ -43,30 +54,30 @@ const (
 // execution is one attempt. Its goroutine owns all fields that no lock guards.
 type execution struct {
 	*Executor
-	attempt runner.Attempt
-	grants  sandbox.Grants // those that the task has asked for
-	here    *api.Here      // nil unless the command runs in the folder of its client
-	home    string         // the private HOME, without here
-	folders inputFolders   // its copies of the folders that Slurm's site has made for the job
-	mark    *os.File       // marker file in the client's folder, which holds the input's lock until the start
-	line    *os.File       // lock that keeps other jobs from running the same command line there
-	stdin   *workdir.Stdin // nil unless the task belongs to a stage
-	// The packages in the worker's home folder, from userPythons and userLibraries.
-	pythons, libraries []string
+	attempt         runner.Attempt
+	grants          sandbox.Grants // those that the task has asked for
+	here            *api.Here      // nil unless the command runs in the folder of its client
+	home            string         // the private HOME; empty with --here
+	siteCopies      inputFolders   // its copies of the folders that Slurm's site has made for the job
+	markerFile      *os.File       // marker file in the client's folder, which holds the input's lock until the start
+	commandLineLock *os.File       // lock that keeps other jobs from running the same command line there
+	stdin           *workdir.Stdin // nil unless the task belongs to a pipeline
+	// The packages in the worker's home folder, from userPythons and userRLibraries.
+	pythons, rLibraryEnv []string
 	// ctx ends when the command must stop. Its cause is a runner.TaskError, runner.ErrSignalled or
 	// an error of the folder.
 	ctx  context.Context
 	stop context.CancelCauseFunc
-	// wanted ends only with Cancel, and not with a failure such as a timeout.
-	wanted context.Context
-	cancel context.CancelCauseFunc
+	// cancelCtx ends only with Cancel, and not with a failure such as a timeout.
+	cancelCtx context.Context
+	cancel    context.CancelCauseFunc
 
-	// The lock of output guards these fields while the command runs.
-	result     spool
-	lastErrors subprocess.Tail
+	// The lock of the subprocess.Output guards these fields while the command runs.
+	stdout     spool
+	stderrTail subprocess.Tail
 
 	// The agent's lock guards these fields.
-	tree      *sandbox.Tree // nil unless the command runs
+	tree      *sandbox.Tree // the processes of the command; nil unless it runs
 	discarded bool
 	// These change only while the command runs.
 	warned  bool            // its steps may have got the warning of Slurm
@@ -78,6 +89,12 @@ type execution struct {
 // the task would go back to the farm.
 func fail(f *outcome.Failure) error { return runner.TaskError{Failure: f} }
 
+// failAsInvalid is like fail for a task that no retry can help.
+func failAsInvalid(err error) error {
+	const permanent = true
+	return fail(outcome.FailureOf(outcome.Invalid, err, permanent))
+}
+
 // watchedTree is a runner.Process.
 type watchedTree struct{ *sandbox.Tree }
 
@@ -87,128 +104,128 @@ func (t watchedTree) Sample() (cpu time.Duration, memory int64) {
 }
 
 // Start implements agent.Execution.
-func (x *execution) Start(a *attempts.Attempt) {
-	x.Begin(&x.attempt, a, x)
-	x.wanted, x.cancel = context.WithCancelCause(context.Background())
-	x.ctx, x.stop = context.WithCancelCause(x.wanted)
-	x.Go(x.run)
+func (ex *execution) Start(a *attempts.Attempt) {
+	ex.Begin(&ex.attempt, a, ex)
+	ex.cancelCtx, ex.cancel = context.WithCancelCause(context.Background())
+	ex.ctx, ex.stop = context.WithCancelCause(ex.cancelCtx)
+	ex.Go(ex.run)
 }
 
 // Cancel implements agent.Execution.
-func (x *execution) Cancel() { x.cancel(fail(outcome.Stopped())) }
+func (ex *execution) Cancel() { ex.cancel(fail(outcome.Stopped())) }
 
 // Discard implements agent.Execution.
-func (x *execution) Discard() {
-	x.Cancel()
-	x.discarded = true
-	if x.tree != nil {
-		time.AfterFunc(discardGrace, x.tree.Kill)
+func (ex *execution) Discard() {
+	ex.Cancel()
+	ex.discarded = true
+	if ex.tree != nil {
+		time.AfterFunc(discardGrace, ex.tree.Kill)
 	}
 }
 
 // run runs the attempt and reports its end.
-func (x *execution) run() {
+func (ex *execution) run() {
 	memory.GrowStack()
-	defer x.cancel(nil)
-	report, err := x.runInFolder()
+	defer ex.cancel(nil)
+	report, err := ex.runInFolder()
 	if err != nil {
-		report = x.attempt.ReportError(x.ctx, err, x.failureOf(err))
+		report = ex.attempt.ReportError(ex.ctx, err, ex.failureOf(err))
 	}
-	x.Agent.Lock()
-	defer x.Agent.Unlock()
-	x.attempt.End(report)
-	x.Agent.Dispatch()
+	ex.Agent.Lock()
+	defer ex.Agent.Unlock()
+	ex.attempt.End(report)
+	ex.Agent.Dispatch()
 }
 
-// hideNodes keeps the data of this user's nodes from the command.
-func (x *execution) hideNodes(task *api.Assign) error {
-	if x.cfg.Plain == nil {
-		nodes := x.NodePaths(task)
-		x.cfg.Commands.HideFound(nodes.Own, nodes.Others)
+// runInFolder runs the command in its folder. It returns the report of a success, or of a failure
+// whose files the task wants to keep. After any other end it returns an error.
+func (ex *execution) runInFolder() (none attempts.Report, err error) {
+	attempt := &ex.attempt
+	if err := cmp.Or(argv.Check(attempt.Work.Argv), argv.CheckEnv(attempt.Work.Env)); err != nil {
+		return none, failAsInvalid(err)
 	}
-	return x.CheckGranted(task, x.grants, x.cfg.Plain)
-}
-
-// runInFolder returns the report of a success or of a failure with files, or an error for
-// failureOf.
-func (x *execution) runInFolder() (none attempts.Report, err error) {
-	a := &x.attempt
-	if err := cmp.Or(argv.Check(a.Work.Argv), argv.CheckEnv(a.Work.Env)); err != nil {
-		return none, fail(outcome.FailureOf(outcome.Invalid, err, true))
-	}
-	if err := x.cfg.Plain.Admit(a.Assign); err != nil {
+	if err := ex.cfg.Plain.Admit(attempt.Assign); err != nil {
 		return none, err
 	}
-	if x.grants, err = x.cfg.Grants.Select(a.Assign.Grants); err != nil {
-		return none, runner.Lasting(err)
+	if ex.grants, err = ex.cfg.Grants.Select(attempt.Assign.Grants); err != nil {
+		return none, runner.Lasting(err) // this worker lacks a grant, also for further attempts
 	}
-	if err := x.lookAtHome(); err != nil {
+	if err := ex.inspectHome(); err != nil {
 		return none, err
 	}
-	if err := x.findHere(); err != nil {
+	if err := ex.openClientFolder(); err != nil {
 		return none, err
 	}
-	defer x.closeMark()
-	contents := workdir.Contents{Shared: a.SharedFiles(), Input: a.Assign.GetAttached().GetInput(), Links: x.grants.Links(),
-		Folders: a.Work.Folders, Attributes: a.Work.FileAttributes}
-	if len(a.Assign.Feeds) > 0 {
-		x.stdin = x.cfg.Dir.NewStdin()
-		defer x.stdin.Close()
-		if err := x.cfg.Dir.WithSpace(x.ctx, nil, func() error { return x.readProducts(&contents) }); err != nil {
-			return none, cmp.Or(context.Cause(x.ctx), err)
+	defer ex.releaseLocks()
+	contents := workdir.Contents{Shared: attempt.SharedFiles(), Input: attempt.Assign.GetAttached().GetInput(), Links: ex.grants.Links(),
+		Folders: attempt.Work.Folders, Attributes: attempt.Work.FileAttributes}
+	if len(attempt.Assign.Feeds) > 0 { // a task in a pipeline
+		ex.stdin = ex.cfg.Dir.NewStdin()
+		defer ex.stdin.Close()
+		if err := ex.cfg.Dir.WithSpace(ex.ctx, nil, func() error { return ex.readProducts(&contents) }); err != nil {
+			return none, cmp.Or(context.Cause(ex.ctx), err)
 		}
 	}
-	folder, err := a.TakeFolder(x.ctx, x.cfg.Dir, contents)
+	folder, err := attempt.TakeFolder(ex.ctx, ex.cfg.Dir, contents)
 	if err != nil {
-		return none, cmp.Or(context.Cause(x.ctx), err)
+		return none, cmp.Or(context.Cause(ex.ctx), err)
 	}
 	defer folder.Release()
-	home, err := a.MakeHome(x.ctx, x.cfg.Dir, folder) // also for TMPDIR
+	home, err := attempt.MakeHome(ex.ctx, ex.cfg.Dir, folder) // this also creates TMPDIR
 	if err != nil {
 		return none, err
 	}
-	if x.here == nil {
-		x.home = home
-		if err := x.cfg.Dir.WithSpace(x.ctx, folder, func() error { return showUserPackages(os.Getenv("HOME"), home, x.pythons) }); err != nil {
-			return none, a.CheckFolder(folder, err)
+	if ex.here == nil {
+		ex.home = home
+		showPackages := func() error { return showUserPackages(os.Getenv("HOME"), home, ex.pythons) }
+		if err := ex.cfg.Dir.WithSpace(ex.ctx, folder, showPackages); err != nil {
+			return none, attempt.CheckFolder(folder, err)
 		}
 	}
-	x.result.dir = folder.Temp()
-	defer x.result.close()
-	files, err := x.watchNamed(func(path string) bool { return x.cfg.Commands.Hides(path) != "" })
+	ex.stdout.dir = folder.Temp()
+	defer ex.stdout.close()
+	namedFiles, err := ex.watchNamedFiles(func(path string) bool { return ex.cfg.Commands.Hides(path) != "" })
 	if err != nil {
 		return none, err
 	}
-	defer files.Close()
-	if err := a.CheckFolder(folder, x.execute(folder)); err != nil {
-		f := x.failureOf(err)
-		if f == nil || runner.IsFault(err) || !a.Work.KeepFailedFiles {
+	defer namedFiles.Close()
+	err = ex.execute(folder)
+	if err := attempt.CheckFolder(folder, err); err != nil {
+		failure := ex.failureOf(err)
+		if failure == nil || runner.IsFault(err) || !attempt.Work.KeepFailedFiles {
 			return none, err
 		}
-		report := a.Seal(a.NewReport(), f)
-		a.CollectFailed(x.wanted, x.cfg.Dir, folder, &report)
+		report := attempt.Seal(attempt.NewReport(), failure)
+		attempt.CollectFailed(ex.cancelCtx, ex.cfg.Dir, folder, &report)
 		return report, nil
 	}
-	left, err := x.leftFiles(files)
+	return ex.collect(folder, namedFiles)
+}
+
+// collect returns the report of a command that has succeeded, with its result and its files.
+func (ex *execution) collect(folder *workdir.Folder, namedFiles *named.Run) (none attempts.Report, err error) {
+	attempt := &ex.attempt
+	leftFiles, err := ex.leftFiles(namedFiles)
 	if err != nil {
 		return none, err
 	}
-	value, err := x.value()
+	value, err := ex.encodeResult()
 	if err != nil {
 		return none, err
 	}
-	if a.DiscardsFiles() {
-		folder.Count(x.wanted, &a.Lost)
+	// The report counts the created files that the user will not get.
+	if attempt.DiscardsFiles() {
+		folder.Count(ex.cancelCtx, &attempt.Lost)
 	}
-	folder.CountHome(x.wanted, &a.Lost)
+	folder.CountHome(ex.cancelCtx, &attempt.Lost)
 	// If the command has also created files, it may have replaced the removed one, as gzip does.
-	if name := folder.Removed(); name != "" && !folder.HasCreated(x.ctx) {
-		a.Notice = fmt.Sprintf("warning: the command has removed only its private copy of %.200q, and your file remains; --here runs it on your own files", name)
+	if name := folder.Removed(); name != "" && !folder.HasCreated(ex.ctx) {
+		attempt.Notice = fmt.Sprintf("warning: the command has removed only its private copy of %.200q, and your file remains; --here runs it on your own files", name)
 	}
-	report := x.report(value, left)
-	if a.KeepsFiles(report) {
-		if err := a.Collect(x.ctx, x.cfg.Dir, folder, &report); err != nil {
-			return none, cmp.Or(context.Cause(x.ctx), err)
+	report := ex.successReport(value, leftFiles)
+	if attempt.KeepsFiles(report) {
+		if err := attempt.Collect(ex.ctx, ex.cfg.Dir, folder, &report); err != nil {
+			return none, cmp.Or(context.Cause(ex.ctx), err)
 		}
 	}
 	return report, nil
@@ -216,84 +233,91 @@ func (x *execution) runInFolder() (none attempts.Report, err error) {
 
 // execute runs the command until all its processes have ended. It returns nil if the command has
 // succeeded.
-func (x *execution) execute(folder *workdir.Folder) error {
-	if err := context.Cause(x.ctx); err != nil {
+func (ex *execution) execute(folder *workdir.Folder) error {
+	if err := context.Cause(ex.ctx); err != nil {
 		return err
 	}
-	witness, err := x.Witness()
+	// The witness is an idle process. Its death shows that a signal has gone to all processes of
+	// the worker, as at the end of a Slurm job. The command is then not to blame for its end.
+	witness, err := ex.Witness()
 	if err != nil {
 		return err
 	}
-	x.attempt.Witness = witness
-	err = x.copySiteFolders()
-	defer x.folders.release()
+	ex.attempt.Witness = witness
+	err = ex.copySiteFolders()
+	defer ex.siteCopies.release()
 	if err != nil {
 		return err
 	}
 	killsBefore := confine.RecentMemoryKills()
-	tree, output, err := x.start(folder)
+	tree, output, err := ex.start(folder)
 	if err != nil {
 		return err
 	}
 	began := time.Now()
 	defer output.Close()
-	x.Agent.Lock()
-	x.tree, x.running[x] = tree, true
-	x.attempt.Watch(watchedTree{tree}, output, 0)
-	if x.discarded { // Discard came before the tree existed, so repeat it
-		x.Discard()
+	ex.Agent.Lock()
+	ex.tree = tree
+	ex.running[ex] = true
+	ex.attempt.Watch(watchedTree{tree}, output, 0)
+	if ex.discarded { // Discard came before the tree existed, so repeat it
+		ex.Discard()
 	}
-	x.Agent.Unlock()
-	defer context.AfterFunc(x.ctx, tree.Stop)()
+	ex.Agent.Unlock()
+	cancelStop := context.AfterFunc(ex.ctx, tree.Stop)
+	defer cancelStop()
+	// The watch ends a command whose folder grows too large.
 	stopWatch := folder.Watch(tree.HiddenBytes, func(err error) {
-		x.stop(err)
+		ex.stop(err)
 		tree.Kill() // it would go on filling the disk
 	})
 
-	exit, err := x.wait(tree, witness)
+	exit, err := ex.wait(tree, witness)
 
 	stopWatch()
-	x.attempt.Ran = err == nil || errors.Is(err, sandbox.ErrSupervisor)
-	x.Agent.Lock()
-	x.tree = nil
-	delete(x.running, x)
-	x.attempt.Unwatch(exit.CPU)
-	x.Agent.Unlock()
+	// Any other error means that the command has not started.
+	ex.attempt.Ran = err == nil || errors.Is(err, sandbox.ErrSupervisor)
+	ex.Agent.Lock()
+	ex.tree = nil
+	delete(ex.running, ex)
+	ex.attempt.Unwatch(exit.CPU)
+	ex.Agent.Unlock()
 	if exit.CutShort {
 		output.Append("farm: the command has left processes in the background, and farm has ended them")
 	}
-	note, outOfMemory := explainByMemory(exit, killsSince(killsBefore, exit))
+	note, memoryErr := explainByMemory(exit, killsSince(killsBefore, exit))
 	if note != "" {
 		output.Append(note)
 	}
-	outdated := x.noteCauses(tree, output, folder, exit)
-	x.attempt.Stdout, x.attempt.Stderr = output.End(false)
-	x.attempt.Usage = &api.Usage{Cpu: int64(exit.CPU), PeakMemory: exit.Peak}
-	if err = cmp.Or(context.Cause(x.ctx), err); err != nil {
-		return x.explain(err, folder)
+	sandboxErr := ex.addDiagnostics(tree, output, folder, exit)
+	ex.attempt.Stdout, ex.attempt.Stderr = output.End(false) // false: there is no Go stack trace to remove
+	ex.attempt.Usage = &api.Usage{Cpu: int64(exit.CPU), PeakMemory: exit.Peak}
+	if err = cmp.Or(context.Cause(ex.ctx), err); err != nil {
+		return ex.explainStartError(err, folder)
 	}
 	if exit.Exceeded == nil || witness.Signalled() {
-		err = x.attempt.CheckSignals(x.ctx, witness, endingOf(exit), time.Since(began))
+		err = ex.attempt.CheckSignals(ex.ctx, witness, endingOf(exit), time.Since(began))
 	}
-	return cmp.Or(err, x.checkWarning(exit), outdated, outOfMemory, x.checkExit(exit), x.checkBackground(exit))
+	// The first error counts, so the faults of the worker precede the failures of the task.
+	return cmp.Or(err, ex.checkWarning(exit), sandboxErr, memoryErr, ex.checkExit(exit), ex.checkBackground(exit))
 }
 
-// noteCauses adds a line to standard error for each way in which its folders or the sandbox have
-// affected a command. It returns a fault of the worker if the sandbox would not hinder another
-// attempt.
-func (x *execution) noteCauses(tree *sandbox.Tree, output *subprocess.Output, folder *workdir.Folder, exit sandbox.Exit) error {
+// addDiagnostics adds a line to standard error for each way in which its folders or the sandbox
+// have affected a command. It returns a fault of the worker if a new mount has outdated the
+// sandbox, which would not hinder another attempt.
+func (ex *execution) addDiagnostics(tree *sandbox.Tree, output *subprocess.Output, folder *workdir.Folder, exit sandbox.Exit) error {
 	var messages string
-	output.Observed(func() { messages = x.lastErrors.Text() })
+	output.Observed(func() { messages = ex.stderrTail.Text() })
 	unexplained := messages
-	p := x.places(folder)
+	folders := ex.runFolders(folder)
 	if exit.Code == 0 { // a script goes on after a failed line, and a tool can skip its work
-		x.attempt.Notice = cmp.Or(x.attempt.Notice, p.unusedFolderNotice())
-		p.created = nil // so that no hint blames the folders from --out-dir
+		ex.attempt.Notice = cmp.Or(ex.attempt.Notice, folders.unusedFolderNotice())
+		folders.created = nil // so that no hint blames the folders from --out-dir
 	}
-	x.noteHiddenGPUs()
-	x.noteSharing(output, folder)
-	x.noteCrowding()
-	if hint := p.hint(messages); hint != "" {
+	ex.warnOfHiddenGPUs()
+	ex.warnOfSharing(output, folder)
+	ex.warnOfCrowding()
+	if hint := folders.hint(messages); hint != "" {
 		output.Append("farm: " + hint)
 		unexplained = ""
 	}
@@ -306,15 +330,15 @@ func (x *execution) noteCauses(tree *sandbox.Tree, output *subprocess.Output, fo
 // checkBackground returns the error of a command whose background jobs farm has ended in the middle
 // of their work. They may have been a monitor that nobody needs any more, or the writer of the
 // result, and only the user knows which.
-func (x *execution) checkBackground(exit sandbox.Exit) error {
+func (ex *execution) checkBackground(exit sandbox.Exit) error {
 	if !exit.Unfinished {
 		return nil
 	}
 	f := &outcome.Failure{Kind: outcome.Exit, Permanent: true, Message: "the command has left unfinished processes in the background",
 		Advice: `end its script with "wait" if their work matters, and otherwise stop them, as with "kill $!"`}
-	// Work that was stored without a choice for its leftovers keeps its result.
-	if x.attempt.Leftovers() == api.Leftovers_LEFTOVERS_UNSTATED {
-		x.attempt.Notice = "warning: " + f.Text()
+	// If the stored task does not say what unfinished processes mean, it only gets a warning.
+	if ex.attempt.Leftovers() == api.Leftovers_LEFTOVERS_UNSTATED {
+		ex.attempt.Notice = "warning: " + f.Text()
 		return nil
 	}
 	return fail(f)
@@ -322,32 +346,34 @@ func (x *execution) checkBackground(exit sandbox.Exit) error {
 
 // wait waits for the end of a command. It stops the command after its timeout, or when it can have
 // no result any more.
-func (x *execution) wait(tree *sandbox.Tree, witness *sandbox.Witness) (sandbox.Exit, error) {
-	var late <-chan time.Time
-	timeout := x.attempt.Timeout(0) // 0: no timeout
+func (ex *execution) wait(tree *sandbox.Tree, witness *sandbox.Witness) (sandbox.Exit, error) {
+	var timedOut <-chan time.Time
+	timeout := ex.attempt.Timeout(0) // 0: no timeout
 	if timeout > 0 {
-		late = time.After(timeout)
+		timedOut = time.After(timeout)
 	}
 	// After a signal to all processes, the command has some time to end by itself.
-	var spared <-chan time.Time
-	for signalled := witness.Done(); ; {
+	var signalGraceOver <-chan time.Time
+	signalled := witness.Done()
+	for {
 		select {
 		case <-tree.Done():
 			return tree.Wait()
 		case <-signalled:
-			signalled, spared = nil, time.After(x.timeAfter(witness.Signal()))
-		case <-spared:
-			if !x.Stops() { // otherwise the command has the rest of the drain to clean up
-				x.stop(runner.ErrSignalled)
+			signalled = nil // the closed channel must not be chosen again
+			signalGraceOver = time.After(ex.graceAfterSignal(witness.Signal()))
+		case <-signalGraceOver:
+			if !ex.Stops() { // otherwise the command has the rest of the drain to clean up
+				ex.stop(runner.ErrSignalled)
 			}
-		case <-late:
+		case <-timedOut:
 			switch {
 			case witness.Signalled():
-				x.stop(runner.ErrSignalled)
+				ex.stop(runner.ErrSignalled)
 			case tree.Lingers(): // the command itself has ended in time
 				tree.Stop()
 			default:
-				x.stop(fail(outcome.TimedOut(timeout)))
+				ex.stop(fail(outcome.TimedOut(timeout)))
 			}
 		}
 	}
@@ -358,54 +384,54 @@ func endingOf(exit sandbox.Exit) runner.Ending {
 	switch {
 	case exit.Code == 0:
 		return runner.Succeeded
-	// A shell reports the signal of its child as killedChild plus the number of that signal.
-	case sandbox.EndingSignals.Has(exit.Signal), sandbox.EndingSignals.Has(syscall.Signal(exit.Code - killedChild)):
+	// A shell reports the signal of its child as signalExitBase plus the number of that signal.
+	case sandbox.EndingSignals.Has(exit.Signal), sandbox.EndingSignals.Has(syscall.Signal(exit.Code - signalExitBase)):
 		return runner.Killed
 	}
 	return runner.Failed
 }
 
 // start starts the command, and collects its output.
-func (x *execution) start(folder *workdir.Folder) (*sandbox.Tree, *subprocess.Output, error) {
-	env := x.environment(folder)
-	if err := x.checkExported(env); err != nil {
+func (ex *execution) start(folder *workdir.Folder) (*sandbox.Tree, *subprocess.Output, error) {
+	env := ex.environment(folder)
+	if err := ex.checkExported(env); err != nil {
 		return nil, nil, err
 	}
-	stdin, err := x.stdin.MoveTo(folder)
+	stdin, err := ex.stdin.MoveTo(folder)
 	if err != nil {
 		return nil, nil, err
 	}
-	var ours, theirs [2]*os.File
+	var readEnds, writeEnds [2]*os.File // of the pipes for standard output and standard error
 	closeAll := func(files [2]*os.File) {
 		for _, f := range files {
 			_ = f.Close() // a pipe has nothing to flush, and nil is harmless
 		}
 	}
-	for i := 0; i < len(ours) && err == nil; i++ {
-		ours[i], theirs[i], err = subprocess.OutputPipe()
+	for i := 0; i < len(readEnds) && err == nil; i++ {
+		readEnds[i], writeEnds[i], err = subprocess.OutputPipe()
 	}
-	defer closeAll(theirs)
+	defer closeAll(writeEnds)
 	var output *subprocess.Output
 	if err == nil {
-		output, err = subprocess.NewOutput(ours[0], ours[1], x.Stored.OutputBytes)
+		output, err = subprocess.NewOutput(readEnds[0], readEnds[1], ex.Stored.OutputBytes)
 	}
 	if err != nil {
-		closeAll(ours)
+		closeAll(readEnds)
 		return nil, nil, err
 	}
-	output.Observe = x.observe
-	output.Begin(subprocess.OutputOf(x.Agent, x.attempt.Attempt))
-	start := x.cfg.Commands.Start
-	if x.here != nil {
-		start = x.startHere
+	output.Observe = ex.collectOutput
+	output.Begin(subprocess.OutputOf(ex.Agent, ex.attempt.Attempt))
+	start := ex.cfg.Commands.Start
+	if ex.here != nil {
+		start = ex.startHere
 	}
-	tree, err := start(sandbox.Command{Argv: x.attempt.Work.Argv, Env: env, Stdin: stdin,
-		Folders: []string{folder.Path(), folder.Temp()}, Stdout: theirs[0], Stderr: theirs[1], Memory: x.attempt.Grant.Memory, Grace: Grace,
-		Linger: sandbox.Linger{Idle: LingerIdle, Most: LingerMost, Warning: syscall.Signal(x.warning.Signal), Warned: x.warning.Lead},
-		Grants: x.grants})
+	tree, err := start(sandbox.Command{Argv: ex.attempt.Work.Argv, Env: env, Stdin: stdin,
+		Folders: []string{folder.Path(), folder.Temp()}, Stdout: writeEnds[0], Stderr: writeEnds[1], Memory: ex.attempt.Grant.Memory, Grace: Grace,
+		Linger: sandbox.Linger{Idle: LingerIdle, Most: LingerMost, Warning: syscall.Signal(ex.warning.Signal), Warned: ex.warning.Lead},
+		Grants: ex.grants})
 	if err != nil {
 		output.Close()
-		return nil, nil, x.explain(err, folder)
+		return nil, nil, ex.explainStartError(err, folder)
 	}
 	return tree, output, nil
 }
@@ -413,23 +439,23 @@ func (x *execution) start(folder *workdir.Folder) (*sandbox.Tree, *subprocess.Ou
 var errTooMuchOutput = fail(&outcome.Failure{Kind: outcome.Limit, Permanent: true,
 	Message: "standard output is over the limit of " + resources.FormatSize(argv.MaxOutput), Advice: "let the command write a file, and get that with --out-dir"})
 
-// observe receives all output of the command.
-func (x *execution) observe(stderr bool, data []byte) {
+// collectOutput receives all output of the command.
+func (ex *execution) collectOutput(stderr bool, data []byte) {
 	switch {
 	case stderr:
-		x.lastErrors.Add(data)
-	case x.result.size()+int64(len(data)) > argv.MaxOutput:
-		x.stop(errTooMuchOutput)
+		ex.stderrTail.Add(data)
+	case ex.stdout.size()+int64(len(data)) > argv.MaxOutput:
+		ex.stop(errTooMuchOutput)
 	default:
-		x.result.add(data)
+		ex.stdout.add(data)
 	}
 }
 
 // checkExit returns the error of the task for an end that is no success.
-func (x *execution) checkExit(exit sandbox.Exit) error {
+func (ex *execution) checkExit(exit sandbox.Exit) error {
 	switch {
-	case errors.Is(exit.Exceeded, sandbox.ErrMemory) && x.attempt.Grant.Memory > 0:
-		return fail(outcome.OutOfMemory(x.attempt.Grant.Memory))
+	case errors.Is(exit.Exceeded, sandbox.ErrMemory) && ex.attempt.Grant.Memory > 0:
+		return fail(outcome.OutOfMemory(ex.attempt.Grant.Memory))
 	case errors.Is(exit.Exceeded, sandbox.ErrMemory):
 		return fail(&outcome.Failure{Kind: outcome.Memory, Message: "out of memory", Advice: "state what the command needs with --memory"})
 	case exit.Exceeded != nil:
@@ -442,66 +468,72 @@ func (x *execution) checkExit(exit sandbox.Exit) error {
 	return nil
 }
 
-// explain turns the error of a program that cannot start into one with advice, and returns other
-// errors as they are. The worker is unfit for the task, because another one may have the program.
-func (x *execution) explain(err error, folder *workdir.Folder) error {
-	e, ok := errors.AsType[*sandbox.StartError](err)
-	if !ok || runner.IsShortage(e.Err) {
+// explainStartError turns the error of a program that cannot start into one with advice, and
+// returns other errors as they are. The worker is unfit for the task, because another one may have
+// the program.
+func (ex *execution) explainStartError(err error, folder *workdir.Folder) error {
+	startErr, ok := errors.AsType[*sandbox.StartError](err)
+	if !ok || runner.IsShortage(startErr.Err) {
 		return err
 	}
-	name := x.attempt.Work.Argv[0]
+	name := ex.attempt.Work.Argv[0]
 	path := name
 	if !filepath.IsAbs(name) {
-		path = filepath.Join(cmp.Or(x.here.GetFolder().GetPath(), folder.Path()), name)
+		path = filepath.Join(cmp.Or(ex.here.GetFolder().GetPath(), folder.Path()), name)
 	}
-	_, missing := os.Stat(path) // missing is nil if the file exists
+	_, statErr := os.Stat(path)
+	fileExists := statErr == nil
 	var advice string
-	switch e.Err {
+	switch startErr.Err {
 	case syscall.ENOEXEC:
 		advice = "it is neither built for this machine nor a script that begins with #!"
 	case syscall.ENOENT:
 		switch {
-		case missing == nil && strings.Contains(name, "/"):
+		case fileExists && strings.Contains(name, "/"):
 			advice = "its interpreter or loader is missing; check the #! line of a script, also for a Windows line end"
 		case strings.ContainsAny(name, " |;<>"):
 			advice = "there is no such program: write each argument as a word of its own, or use --shell or --bash"
-		case x.here != nil:
+		case ex.here != nil:
 			advice = "there is no such program: check its name and your PATH, install it there, or choose workers with --label"
-		case len(x.attempt.Assign.Feeds) > 0 && strings.HasPrefix(name, "./"):
+		case len(ex.attempt.Assign.Feeds) > 0 && strings.HasPrefix(name, "./"):
 			advice = "there is no such program: check its name, because the client has not had it, and no earlier job has created it"
 		default:
 			advice = "there is no such program: check its name, install it there, choose workers with --label, or send it with a relative path such as ./" + filepath.Base(name)
 		}
 	default:
-		advice = e.Err.Error()
+		advice = startErr.Err.Error()
 	}
 	f := &outcome.Failure{Kind: outcome.Exit, Message: fmt.Sprintf("cannot start %.200q", name), Advice: advice}
-	if e.Err == syscall.E2BIG || e.Err == syscall.ENAMETOOLONG { // the command line is to blame
+	if startErr.Err == syscall.E2BIG || startErr.Err == syscall.ENAMETOOLONG { // the command line is to blame
 		return fail(f)
 	}
 	return runner.Unfit(f)
 }
 
 // failureOf returns the failure for an error, or nil if the task is not to blame.
-func (x *execution) failureOf(err error) *outcome.Failure {
+func (ex *execution) failureOf(err error) *outcome.Failure {
 	f := runner.Blame(err)
-	if _, lacksProduct := errors.AsType[mapjob.InputError](err); f != nil && f.Kind != outcome.Cancelled && !lacksProduct {
-		f.Message += " on worker " + x.cfg.Worker
-		f.Message, f.Advice = f.Text()+x.lastErrors.Text(), ""
+	_, lacksProduct := errors.AsType[mapjob.InputError](err) // an earlier job is to blame
+	if f != nil && f.Kind != outcome.Cancelled && !lacksProduct {
+		f.Message += " on worker " + ex.cfg.Worker
+		// The advice moves into the message, so that it precedes the end of standard error.
+		f.Message = f.Text() + ex.stderrTail.Text()
+		f.Advice = ""
 	}
 	return f
 }
 
-// value returns the result of a command that has succeeded. It waits until the worker has memory
-// for a large one.
-func (x *execution) value() ([]byte, error) {
-	if n := x.result.size(); n >= outcome.LargeResponse {
-		x.attempt.Reserved = x.Budget.Reserve(2*n, func() bool { return x.ctx.Err() != nil })
-		if x.attempt.Reserved == 0 {
-			return nil, context.Cause(x.ctx)
+// encodeResult returns the result of a command that has succeeded. It waits until the worker has
+// memory for a large one.
+func (ex *execution) encodeResult() ([]byte, error) {
+	if n := ex.stdout.size(); n >= outcome.LargeResponse {
+		// The output and its encoding are in memory at the same time.
+		ex.attempt.Reserved = ex.Budget.Reserve(2*n, func() bool { return ex.ctx.Err() != nil })
+		if ex.attempt.Reserved == 0 {
+			return nil, context.Cause(ex.ctx)
 		}
 	}
-	out, err := x.result.bytes()
+	out, err := ex.stdout.bytes()
 	encodedBytes := base64.StdEncoding.EncodedLen(len(out))
 	if err := cmp.Or(err, headroom.Check(int64(encodedBytes))); err != nil {
 		return nil, err
@@ -509,14 +541,15 @@ func (x *execution) value() ([]byte, error) {
 	return argv.EncodeOutput(out), nil
 }
 
-// report returns the report for a result. The argument left is the state of the files that the
+// successReport returns the report for a result. leftFiles is the state of the files that the
 // command names, and can be nil.
-func (x *execution) report(value []byte, left *api.LeftFiles) attempts.Report {
-	a := &x.attempt
-	r := a.NewReport()
-	r.Outcome.Value, r.Outcome.Left = value, left
+func (ex *execution) successReport(value []byte, leftFiles *api.LeftFiles) attempts.Report {
+	a := &ex.attempt
+	complete := a.NewReport()
+	complete.Outcome.Value, complete.Outcome.Left = value, leftFiles
+	// A fold must know that its input is the output of a command.
 	if a.JobSpec.GetFoldCall() != "" && a.JobSpec.GetKind() == a.Assign.Kind {
-		r.Outcome.ResultType = argv.OutputType
+		complete.Outcome.ResultType = argv.OutputType
 	}
-	return a.Seal(r, nil)
+	return a.Seal(complete, nil)
 }

@@ -46,22 +46,29 @@ type Config struct {
 // Executor is the agent's executor for commands. It is an agent.Service.
 type Executor struct {
 	*runner.Base
-	cfg Config
-	// The variables of all commands in private folders, and of all in the folders of clients.
-	common, commonHere []string
-	allocation         *ownAllocation // nil without SlurmJob
-	drivers            gpuDrivers
-	watcher            named.Watcher
-	warnOfOwn          sync.Once           // logs once that commands run with OwnCommands
-	warning            batch.Warning       // the signal that Slurm sends before the time limit
-	running            map[*execution]bool // those with a tree; the agent's lock guards it
+	cfg            Config
+	privateEnv     []string       // variables of all commands in private folders
+	hereEnv        []string       // variables of all commands in the folders of clients
+	allocation     *ownAllocation // nil without SlurmJob
+	drivers        gpuDrivers
+	watcher        named.Watcher       // examines the files that command lines name
+	logUnsandboxed sync.Once           // logs once that commands run with OwnCommands
+	warning        batch.Warning       // the signal that Slurm sends before the time limit
+	running        map[*execution]bool // those whose command runs; the agent's lock guards it
 }
 
 // New returns an executor. The caller must add it to the agent.
 func New(shared runner.Shared, cfg Config) *Executor {
-	return &Executor{Base: runner.New(kinds.Command, shared), cfg: cfg, common: commonVariables(cfg), commonHere: hereVariables(cfg),
-		allocation: findOwnAllocation(cfg), drivers: findGPUDrivers(),
-		warning: batch.ReadWarning(os.Getenv(batch.WarningVariable)), running: map[*execution]bool{}}
+	return &Executor{
+		Base:       runner.New(kinds.Command, shared),
+		cfg:        cfg,
+		privateEnv: commonVariables(cfg),
+		hereEnv:    hereVariables(cfg),
+		allocation: findOwnAllocation(cfg),
+		drivers:    findGPUDrivers(),
+		warning:    batch.ReadWarning(os.Getenv(batch.WarningVariable)),
+		running:    map[*execution]bool{},
+	}
 }
 
 // Capabilities implements agent.Executor.

@@ -2,7 +2,6 @@ package command
 
 import (
 	"os"
-	"slices"
 	"strconv"
 	"strings"
 )
@@ -21,7 +20,7 @@ const intelDevices = "ZE_AFFINITY_MASK"
 // of their worker. The numbers of NVIDIA's devices depend on CUDA_DEVICE_ORDER.
 func inheritedGPUVariables(cfg Config) []string {
 	inherited := []string{"CUDA_DEVICE_ORDER"}
-	if len(cfg.GPUs) > 0 { // each attempt gets its part from showGPUs
+	if len(cfg.GPUs) > 0 { // each attempt gets its part from visibilityVariables
 		return inherited
 	}
 	return append(inherited, gpuVariables...)
@@ -29,19 +28,19 @@ func inheritedGPUVariables(cfg Config) []string {
 
 // visibleGPUs returns the devices of the attempt. In the allocation of its job, an attempt that
 // asks for none sees all, like a batch script.
-func (x *execution) visibleGPUs() []string {
-	devices := x.attempt.Grant.Units[gpuResource]
-	if x.ownsAllocation() && (len(devices) == 0 || x.cfg.Whole) {
-		return x.cfg.GPUs
+func (ex *execution) visibleGPUs() []string {
+	devices := ex.attempt.Grant.Units[gpuResource]
+	if ex.ownsAllocation() && (len(devices) == 0 || ex.cfg.Whole) {
+		return ex.cfg.GPUs
 	}
 	return devices
 }
 
 // gpuEnvironment returns the variables for visibleGPUs.
-func (x *execution) gpuEnvironment() []string {
-	devices := x.visibleGPUs()
-	env := x.drivers.showGPUs(devices, x.attempt.Work.Env)
-	if x.ownsAllocation() && os.Getenv(intelDevices) != "" {
+func (ex *execution) gpuEnvironment() []string {
+	devices := ex.visibleGPUs()
+	env := ex.drivers.visibilityVariables(devices, ex.attempt.Work.Env)
+	if ex.ownsAllocation() && os.Getenv(intelDevices) != "" {
 		env = append(env, intelDevices+"="+strings.Join(devices, ","))
 	}
 	return env
@@ -58,13 +57,13 @@ func findGPUDrivers() gpuDrivers {
 	return gpuDrivers{amd: exists("/dev/kfd"), nvidia: exists("/dev/nvidiactl") || exists("/proc/driver/nvidia")}
 }
 
-// showGPUs returns the variables that hide all other devices. An empty list hides all. The argument
-// own has the variables that the task sets itself.
+// visibilityVariables returns the variables that hide all other devices. An empty list hides all.
+// taskEnv has the variables that the task sets itself.
 //
 // For ROCm, CUDA_VISIBLE_DEVICES is another name of HIP_VISIBLE_DEVICES, and libraries stop if the
 // two differ. ROCm applies both to the devices of ROCR_VISIBLE_DEVICES, which it has numbered from
 // 0.
-func (d gpuDrivers) showGPUs(devices, own []string) []string {
+func (d gpuDrivers) visibilityVariables(devices, taskEnv []string) []string {
 	list := strings.Join(devices, ",")
 	visible := list
 	var env []string
@@ -73,7 +72,7 @@ func (d gpuDrivers) showGPUs(devices, own []string) []string {
 	if !d.amd || !d.nvidia {
 		env = append(env, "ROCR_VISIBLE_DEVICES="+list)
 	}
-	if d.amd && !d.nvidia {
+	if d.amd && !d.nvidia { // ROCm has numbered the visible devices from 0
 		positions := make([]string, len(devices))
 		for i := range positions {
 			positions[i] = strconv.Itoa(i)
@@ -81,7 +80,7 @@ func (d gpuDrivers) showGPUs(devices, own []string) []string {
 		visible = strings.Join(positions, ",")
 	}
 	env = append(env, "CUDA_VISIBLE_DEVICES="+visible)
-	if slices.ContainsFunc(own, func(v string) bool { return strings.HasPrefix(v, "CUDA_VISIBLE_DEVICES=") }) {
+	if hasVariable(taskEnv, "CUDA_VISIBLE_DEVICES") { // HIP_VISIBLE_DEVICES could contradict it
 		return env
 	}
 	return append(env, "HIP_VISIBLE_DEVICES="+visible)

@@ -20,7 +20,7 @@ func TestShowGPUs(t *testing.T) {
 		{both, "2 3", "", "CUDA=2,3 HIP=2,3"},
 		{nvidia, "1", "CUDA_VISIBLE_DEVICES=", "ROCR=1 CUDA=1"},
 	} {
-		env := c.drivers.showGPUs(strings.Fields(c.devices), strings.Fields(c.own))
+		env := c.drivers.visibilityVariables(strings.Fields(c.devices), strings.Fields(c.own))
 		if got := strings.ReplaceAll(strings.Join(env, " "), "_VISIBLE_DEVICES", ""); got != c.want {
 			t.Errorf("%+v: %s", c, got)
 		}

@@ -13,7 +13,6 @@ import (
 	"farm/internal/api"
 	"farm/internal/command/here"
 	"farm/internal/sandbox"
-	"farm/internal/worker/internal/outcome"
 	"farm/internal/worker/internal/runner"
 )
 
@@ -31,70 +30,72 @@ const (
 	lockPause = 50 * time.Millisecond
 )
 
-// findHere sets x.here and x.mark if the task runs in the folder of its client.
-func (x *execution) findHere() (err error) {
-	a := &x.attempt
+// openClientFolder sets ex.here and ex.markerFile if the task runs in the folder of its client.
+func (ex *execution) openClientFolder() (err error) {
+	a := &ex.attempt
 	if a.Assign.Folder == "" {
 		return nil
 	}
-	h := a.JobSpec.GetHere()
-	if a.Assign.Folder != here.Need(a.Assign.Job, h) || here.Check(h) != nil {
-		return fail(outcome.FailureOf(outcome.Invalid, errors.New("the task needs a folder that its job does not describe"), true))
+	spec := a.JobSpec.GetHere()
+	if a.Assign.Folder != here.Need(a.Assign.Job, spec) || here.Check(spec) != nil {
+		return failAsInvalid(errors.New("the task needs a folder that its job does not describe"))
 	}
-	x.here = h
-	if hidden := cmp.Or(x.cfg.Commands.Hides(h.Folder.Path), x.cfg.Commands.Hides(h.Mark.Path)); hidden != "" {
-		return x.elsewhere(fmt.Errorf("its sandbox hides %s", hidden))
+	ex.here = spec
+	if hidden := cmp.Or(ex.cfg.Commands.Hides(spec.Folder.Path), ex.cfg.Commands.Hides(spec.Mark.Path)); hidden != "" {
+		return ex.unusableFolderError(fmt.Errorf("its sandbox hides %s", hidden))
 	}
-	if x.mark, err = here.Open(h); err != nil {
-		return x.elsewhere(err)
+	if ex.markerFile, err = here.Open(spec); err != nil {
+		return ex.unusableFolderError(err)
 	}
 	return nil
 }
 
-// elsewhere returns the error for a folder that this worker cannot use, unless the cause is a
-// passing shortage.
-func (x *execution) elsewhere(err error) error {
+// unusableFolderError returns the error for a folder that this worker cannot use, unless the cause
+// is a temporary shortage.
+func (ex *execution) unusableFolderError(err error) error {
 	if errno, _ := errors.AsType[syscall.Errno](err); runner.IsShortage(errno) {
 		return err
 	}
-	return runner.Elsewhere(fmt.Errorf("worker %s cannot use the folder %s: %w", x.cfg.Worker, x.here.Folder.Path, err))
+	return runner.Elsewhere(fmt.Errorf("worker %s cannot use the folder %s: %w", ex.cfg.Worker, ex.here.Folder.Path, err))
 }
 
-// claim waits until no other attempt for the same input runs, nor another job's attempt with the
-// same command line, and locks that input.
-func (x *execution) claim() error {
-	a := &x.attempt
-	for end := time.Now().Add(lockWait); ; {
+// lockInput waits until no other attempt for the same input runs, nor another job's attempt with
+// the same command line, and locks that input.
+func (ex *execution) lockInput() error {
+	a := &ex.attempt
+	deadline := time.Now().Add(lockWait)
+	for {
 		// Work.First is the position of the input in its job.
-		err := here.Claim(x.mark, here.Attempt{Input: a.Work.First, Order: a.Assign.Order, Number: a.Number})
+		err := here.Claim(ex.markerFile, here.Attempt{Input: a.Work.First, Order: a.Assign.Order, Number: a.Number})
 		if err == nil {
-			x.line, err = here.ClaimLine(x.here, a.Work)
+			ex.commandLineLock, err = here.ClaimLine(ex.here, a.Work)
 		}
+		isLocked := errors.Is(err, here.ErrBusy) || errors.Is(err, here.ErrOtherJob)
 		switch {
 		case err == nil:
 			return nil
 		case errors.Is(err, here.ErrSuperseded), errors.Is(err, here.ErrPosition): // the farm ignores the report of an old attempt
-			return fail(outcome.FailureOf(outcome.Invalid, err, true))
-		case !errors.Is(err, here.ErrBusy) && !errors.Is(err, here.ErrOtherJob):
-			return x.elsewhere(err)
-		case time.Now().After(end):
-			return runner.Passing(err)
+			return failAsInvalid(err)
+		case !isLocked:
+			return ex.unusableFolderError(err)
+		case time.Now().After(deadline):
+			return runner.Passing(err) // a temporary fault, which uses no retry
 		}
 		select {
 		case <-time.After(lockPause/2 + rand.N(lockPause)):
-		case <-x.ctx.Done():
-			return context.Cause(x.ctx)
+		case <-ex.ctx.Done():
+			return context.Cause(ex.ctx)
 		}
 	}
 }
 
-// closeMark releases the locks that the worker holds for the attempt.
-func (x *execution) closeMark() {
-	closeLocked(&x.mark)
-	closeLocked(&x.line)
+// releaseLocks releases the locks that the worker holds for the attempt.
+func (ex *execution) releaseLocks() {
+	closeAndClear(&ex.markerFile)
+	closeAndClear(&ex.commandLineLock)
 }
 
-func closeLocked(f **os.File) {
+func closeAndClear(f **os.File) {
 	if *f != nil {
 		_ = (*f).Close() // the lock works even if the write of here.Claim has failed
 		*f = nil
@@ -103,23 +104,24 @@ func closeLocked(f **os.File) {
 
 // startHere starts a command in the folder of its client. If the sandbox would keep it from
 // creating files there, a command of the worker's owner runs without the sandbox.
-func (x *execution) startHere(cmd sandbox.Command) (*sandbox.Tree, error) {
-	defer closeLocked(&x.mark) // a worker that freezes must not keep the input from other workers
-	if err := x.claim(); err != nil {
+func (ex *execution) startHere(cmd sandbox.Command) (*sandbox.Tree, error) {
+	defer closeAndClear(&ex.markerFile) // a worker that freezes must not keep the input from other workers
+	if err := ex.lockInput(); err != nil {
 		return nil, err
 	}
-	cmd.Dir, cmd.Lock, cmd.Umask = x.here.Folder.Path, x.mark, x.here.Umask
-	cmd.MustCreate = x.cfg.OwnCommands != nil && x.cfg.Owner.Admit(x.attempt.Assign) == nil
-	tree, err := x.cfg.Commands.Start(cmd)
+	cmd.Dir, cmd.Lock, cmd.Umask = ex.here.Folder.Path, ex.markerFile, ex.here.Umask
+	// With MustCreate, Start returns a ClosedError if the sandbox would forbid new files.
+	cmd.MustCreate = ex.cfg.OwnCommands != nil && ex.cfg.Owner.Admit(ex.attempt.Assign) == nil
+	tree, err := ex.cfg.Commands.Start(cmd)
 	closed, isClosed := errors.AsType[*sandbox.ClosedError](err)
 	if !isClosed {
 		return tree, err
 	}
-	x.attempt.Notice = "your commands run without the sandbox on worker " + x.cfg.Worker + ", because " + closed.Error()
-	x.warnOfOwn.Do(func() {
-		x.Log.Warn("commands with --here of one token run without the sandbox", "token", x.cfg.Owner.Owner, "reason", closed)
+	ex.attempt.Notice = "your commands run without the sandbox on worker " + ex.cfg.Worker + ", because " + closed.Error()
+	ex.logUnsandboxed.Do(func() {
+		ex.Log.Warn("commands with --here of one token run without the sandbox", "token", ex.cfg.Owner.Owner, "reason", closed)
 	})
-	return x.cfg.OwnCommands.Start(cmd)
+	return ex.cfg.OwnCommands.Start(cmd)
 }
 
 // hereVariables returns the variables that stand in for commonVariables in the folder of a client.
@@ -135,11 +137,11 @@ func hereVariables(cfg Config) []string {
 	return env
 }
 
-// addHere adds the variables of a client and of its folder to env.
-func addHere(env []string, h *api.Here) []string {
-	own := len(env)
+// addClientVariables adds the variables of a client and of its folder to env.
+func addClientVariables(env []string, h *api.Here) []string {
+	replaceable := len(env)
 	for _, v := range h.Env {
-		env = setVariable(env, own, v)
+		env = setVariable(env, replaceable, v)
 	}
 	return setVariable(env, len(env), "PWD="+h.Folder.Path)
 }

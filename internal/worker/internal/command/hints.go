@@ -21,46 +21,46 @@ import (
 // maxHintWords is the greatest number of words of the messages that are examined as paths.
 const maxHintWords = 200
 
-// shortTemp is the length of TMPDIR up to which it is hardly the cause of a socket's path that is
-// too long.
-const shortTemp = 50
+// maxHarmlessTempLen is the length of TMPDIR up to which it is hardly the cause of a socket's path
+// that is too long.
+const maxHarmlessTempLen = 50
 
-// longSocketPath has the messages of common tools for such a path, in lower case.
-var longSocketPath = []string{"af_unix path", "too long for unix domain socket", "socket path", "socket name too long", "sun_path", "sun_len"}
+// longSocketPathMessages has the messages of common tools about that error, in lower case.
+var longSocketPathMessages = []string{"af_unix path", "too long for unix domain socket", "socket path", "socket name too long", "sun_path", "sun_len"}
 
-// places are the folders of one run.
-type places struct {
-	private, home, temp string   // home is empty in the folder of a client
+// runFolders are the folders of one run.
+type runFolders struct {
+	private, home, temp string   // the working folder, HOME and TMPDIR; home is empty with --here
 	created             []string // names of the folders that the worker has created because --out-dir has them
 	isReadOnly          func(name string) bool
 }
 
-func (x *execution) places(folder *workdir.Folder) places {
-	return places{private: folder.Path(), home: x.home, temp: folder.Scratch(), created: x.attempt.Work.Folders, isReadOnly: folder.IsReadOnly}
+func (ex *execution) runFolders(folder *workdir.Folder) runFolders {
+	return runFolders{private: folder.Path(), home: ex.home, temp: folder.Scratch(), created: ex.attempt.Work.Folders, isReadOnly: folder.IsReadOnly}
 }
 
 // hint returns a sentence about the messages of a command, or "".
-func (p places) hint(messages string) string {
+func (r runFolders) hint(messages string) string {
 	words := strings.FieldsFunc(messages, func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune("'\"`‘’:,()", r) })
 	words = words[max(len(words)-maxHintWords, 0):]
 	lower := strings.ToLower(messages)
 	isDenied := strings.Contains(lower, syscall.EACCES.Error())
-	blamesSocket := slices.ContainsFunc(longSocketPath, func(text string) bool { return strings.Contains(lower, text) })
-	if blamesSocket && len(p.temp) > shortTemp {
-		return fmt.Sprintf("TMPDIR has %d characters, and the path of a socket can have 107; give the worker a shorter --work-dir, or add --env TMPDIR=/tmp", len(p.temp))
+	blamesSocket := slices.ContainsFunc(longSocketPathMessages, func(text string) bool { return strings.Contains(lower, text) })
+	if blamesSocket && len(r.temp) > maxHarmlessTempLen {
+		return fmt.Sprintf("TMPDIR has %d characters, and the path of a socket can have 107; give the worker a shorter --work-dir, or add --env TMPDIR=/tmp", len(r.temp))
 	}
 	if strings.Contains(lower, "module: command not found") {
 		return `only "farm run --slurm --here" passes on the function "module"; elsewhere, let the script source the file that defines it, such as /etc/profile`
 	}
-	isRefused := strings.Contains(lower, "exists") || strings.Contains(lower, "already")
+	saysExists := strings.Contains(lower, "exists") || strings.Contains(lower, "already")
 	for _, word := range slices.Backward(words) {
-		name := filepath.Clean(strings.TrimPrefix(word, p.private+"/"))
+		name := filepath.Clean(strings.TrimPrefix(word, r.private+"/"))
 		switch {
-		case isDenied && p.isReadOnly(name):
+		case isDenied && r.isReadOnly(name):
 			return fmt.Sprintf("%s is read-only, like your own file; if the command must change it, use chmod u+w", name)
-		case isRefused && slices.Contains(p.created, name):
+		case saysExists && slices.Contains(r.created, name):
 			return fmt.Sprintf("the run has begun with the folder %s, because --out-dir has it; remove it there if the command must create it", name)
-		case p.home != "" && (isOnlyIn(p.home, p.temp, word) || isOnlyIn(p.temp, p.home, word)):
+		case r.home != "" && (isOnlyIn(r.home, r.temp, word) || isOnlyIn(r.temp, r.home, word)):
 			return fmt.Sprintf("HOME and TMPDIR are two folders, and %s is in the other one", filepath.Base(word))
 		}
 	}
@@ -70,9 +70,9 @@ func (p places) hint(messages string) string {
 // unusedFolderNotice returns a sentence about a created folder that is still empty after a
 // successful command, or "". A tool that skips its work if its output folder exists would otherwise
 // leave the files of an earlier job in --out-dir without a word.
-func (p places) unusedFolderNotice() string {
-	for _, name := range p.created {
-		if isEmptyFolder(filepath.Join(p.private, name)) {
+func (r runFolders) unusedFolderNotice() string {
+	for _, name := range r.created {
+		if isEmptyFolder(filepath.Join(r.private, name)) {
 			return fmt.Sprintf("a run has begun with the folder %.200q, because --out-dir has it, and has written nothing into it; "+
 				"if the command skips its work for an existing folder, remove it there", name)
 		}
@@ -91,13 +91,13 @@ func isEmptyFolder(path string) bool {
 }
 
 // isOnlyIn reports whether a command has looked for a file in the wrong folder: the path is below
-// the second folder, where the file is missing, but the first folder has a file of that name.
-func isOnlyIn(actual, named, path string) bool {
-	name, ok := strings.CutPrefix(path, named+"/")
+// namedFolder, where the file is missing, but actualFolder has a file of that name.
+func isOnlyIn(actualFolder, namedFolder, path string) bool {
+	name, ok := strings.CutPrefix(path, namedFolder+"/")
 	if !ok || !filepath.IsLocal(name) {
 		return false
 	}
-	_, missing := os.Lstat(path)
-	_, err := os.Lstat(filepath.Join(actual, name))
-	return missing != nil && err == nil
+	_, pathErr := os.Lstat(path)
+	_, err := os.Lstat(filepath.Join(actualFolder, name))
+	return pathErr != nil && err == nil
 }

@@ -8,7 +8,7 @@ import (
 )
 
 func TestHints(t *testing.T) {
-	p := places{private: "/calls/1", home: t.TempDir(), temp: t.TempDir(), created: []string{"out"},
+	p := runFolders{private: "/calls/1", home: t.TempDir(), temp: t.TempDir(), created: []string{"out"},
 		isReadOnly: func(name string) bool { return name == "in/a.txt" }}
 	if err := os.WriteFile(filepath.Join(p.home, "key"), nil, 0o600); err != nil {
 		t.Fatal(err)

@@ -21,9 +21,8 @@ var poolVariables = []string{
 	"POLARS_MAX_THREADS", "RAYON_NUM_THREADS", "RCPP_PARALLEL_NUM_THREADS", "VECLIB_MAXIMUM_THREADS",
 }
 
-// poolLimits returns the limits for a task that has asked for a number of CPUs, which is 0 if it
-// has not.
-func poolLimits(cpus int) (env []string) {
+// poolSizeVariables returns the poolVariables with the number of CPUs, or at least 1, as values.
+func poolSizeVariables(cpus int) (env []string) {
 	for _, name := range poolVariables {
 		env = append(env, name+"="+strconv.Itoa(max(cpus, 1)))
 	}
@@ -54,6 +53,8 @@ func userPythons(home string) (pythons []string) {
 func showUserPackages(workerHome, private string, pythons []string) error {
 	for _, python := range pythons {
 		site := filepath.Join(userLib, python, "site-packages")
+		// Python runs the lines of a .pth file that begin with "import". In hexadecimal, the path
+		// needs no quoting.
 		line := fmt.Sprintf("import os, site; site.addsitedir(os.fsdecode(bytes.fromhex('%x')))\n", filepath.Join(workerHome, site))
 		if strings.HasPrefix(python, "python2") {
 			line = filepath.Join(workerHome, site) + "\n"
@@ -78,9 +79,9 @@ func writeBelow(dir, name, content string) error {
 	return root.WriteFile(name, []byte(content), 0o666)
 }
 
-// userLibraries returns the variable with which R finds the packages in a home folder, although
+// userRLibraries returns the variable with which R finds the packages in a home folder, although
 // HOME is another one.
-func userLibraries(home string) (env []string) {
+func userRLibraries(home string) (env []string) {
 	if filepath.IsAbs(home) && hasEntry(filepath.Join(home, "R"), "-library") {
 		env = append(env, "R_LIBS_USER="+filepath.Join(home, "R", "%p-library", "%v")) // R fills in its platform and version
 	}
@@ -93,12 +94,13 @@ func hasEntry(folder, suffix string) bool {
 	return slices.ContainsFunc(entries, func(e os.DirEntry) bool { return strings.HasSuffix(e.Name(), suffix) })
 }
 
-// libraryVariables returns the variables of this file for the attempt.
-func (x *execution) libraryVariables() []string {
-	work := x.attempt.Work
-	env := poolLimits(x.cpus())
-	if x.here == nil && !hasVariable(work.Env, "HOME") {
-		env = append(env, x.libraries...)
+// libraryVariables returns the limits of thread pools, and the path of R's packages if HOME is
+// private.
+func (ex *execution) libraryVariables() []string {
+	work := ex.attempt.Work
+	env := poolSizeVariables(ex.cpus())
+	if ex.here == nil && !hasVariable(work.Env, "HOME") {
+		env = append(env, ex.rLibraryEnv...)
 	}
 	return env
 }

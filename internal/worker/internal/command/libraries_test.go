@@ -11,7 +11,7 @@ import (
 
 func TestUserLibraries(t *testing.T) {
 	home := t.TempDir()
-	if env := userLibraries(home); env != nil {
+	if env := userRLibraries(home); env != nil {
 		t.Errorf("an empty home gives %q", env)
 	}
 	for _, folder := range []string{".local/lib/python3.12/site-packages", "R/x86_64-pc-linux-gnu-library/4.3"} {
@@ -20,7 +20,7 @@ func TestUserLibraries(t *testing.T) {
 		}
 	}
 	want := []string{"R_LIBS_USER=" + home + "/R/%p-library/%v"}
-	if env := userLibraries(home); !slices.Equal(env, want) {
+	if env := userRLibraries(home); !slices.Equal(env, want) {
 		t.Errorf("%q, want %q", env, want)
 	}
 }

@@ -18,8 +18,8 @@ func TestSpoolKeepsAllBytes(t *testing.T) {
 		for rest := want; len(rest) > 0; rest = rest[min(len(rest), 30_000):] {
 			s.add(rest[:min(len(rest), 30_000)])
 		}
-		if s.dir == dir && len(s.rest) >= outcome.LargeResponse {
-			t.Errorf("%d bytes are in memory", len(s.rest))
+		if s.dir == dir && len(s.buffered) >= outcome.LargeResponse {
+			t.Errorf("%d bytes are in memory", len(s.buffered))
 		}
 		if got, err := s.bytes(); err != nil || !bytes.Equal(got, want) {
 			t.Errorf("%s: %d bytes, %v", s.dir, len(got), err)

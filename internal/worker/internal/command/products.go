@@ -12,44 +12,44 @@ import (
 	"farm/internal/worker/internal/workdir"
 )
 
-// readProducts writes the standard input of a stage's command, and adds the files of the earlier
-// jobs to the contents of its folder. It can be repeated.
+// readProducts prepares a command in a pipeline. It writes the results of the earlier jobs to the
+// command's standard input, and adds their files to the contents of its folder. It can be repeated.
 //
-// Standard input comes from the first job that gives the command its own item. Without such a job
-// it has the results of all jobs, one after the other.
-func (x *execution) readProducts(contents *workdir.Contents) error {
-	a := x.attempt.Attempt
-	x.stdin.Close()
+// Each feed of the task names one earlier job. If the first feed gives the command the product at
+// its own position, standard input has only that result. If it gives all products (Feed.All),
+// standard input has the results of all feeds, one after the other.
+func (ex *execution) readProducts(contents *workdir.Contents) error {
+	attempt := ex.attempt.Attempt
+	ex.stdin.Close() // discards what an earlier call has written
 	contents.Inherited, contents.Common = nil, nil
-	for i, feed := range a.Assign.Feeds {
+	for i, feed := range attempt.Assign.Feeds {
 		files := &contents.Inherited
 		if feed.Shared {
 			files = &contents.Common
 		}
-		// All means that each input gets all products of that job, and not only its own item.
-		want := agent.Wanted{Results: i == 0 || a.Assign.Feeds[0].All, Files: agent.WantsFiles(a, i)}
-		err := x.Agent.EachProduct(x.ctx, a, i, want, func(p agent.Product) error {
-			if p.Refusal != nil {
-				return mapjob.InputError{TaskError: p.Refusal}
+		want := agent.Wanted{Results: i == 0 || attempt.Assign.Feeds[0].All, Files: agent.WantsFiles(attempt, i)}
+		err := ex.Agent.EachProduct(ex.ctx, attempt, i, want, func(product agent.Product) error {
+			if product.Refusal != nil {
+				return mapjob.InputError{TaskError: product.Refusal}
 			}
-			if p.Files != nil {
-				*files = append(*files, mapjob.Files{Job: feed.Job, Position: p.Position, Bundle: p.Files})
+			if product.Files != nil {
+				*files = append(*files, mapjob.Files{Job: feed.Job, Position: product.Position, Bundle: product.Files})
 			}
 			if !want.Results {
 				return nil
 			}
-			return x.writeInput(p)
+			return ex.writeInput(product)
 		})
 		if err != nil {
 			return err
 		}
 	}
-	return x.stdin.Flush()
+	return ex.stdin.Flush()
 }
 
 // writeInput adds the output of a command to standard input, or the result of a function as one
 // line of JSON.
-func (x *execution) writeInput(p agent.Product) (err error) {
+func (ex *execution) writeInput(p agent.Product) (err error) {
 	if len(p.JSON) >= outcome.LargeResponse {
 		if err := headroom.Check(int64(len(p.JSON))); err != nil {
 			return err
@@ -64,7 +64,7 @@ func (x *execution) writeInput(p agent.Product) (err error) {
 		text = append(line.Bytes(), '\n')
 	}
 	if err == nil {
-		_, err = x.stdin.Write(text)
+		_, err = ex.stdin.Write(text)
 	}
 	return err
 }

@@ -33,19 +33,21 @@ const (
 	// copiesName is the subfolder for the copies, so that they do not change the folder of the
 	// site.
 	copiesName = "farm-inputs"
-	// farm warns of the files that it keeps if less than 1/fullDisk of their disk is free.
-	fullDisk = 10
+	// farm warns of the files that it keeps if less than 1/fullDiskDivisor of their disk is free.
+	fullDiskDivisor = 10
 )
 
 const ownFolderAdvice = "use $TMPDIR, or a subfolder with the name $FARM_TASK"
 
-// siteFolders are the folders of an allocation.
+// siteFolders describes the folders that the site has made for an allocation. findSiteFolders reads
+// them once, copyFor gives an input its copies, and warning tells whether the originals have
+// changed.
 type siteFolders struct {
-	roots     []siteFolder      // none contains another one
-	variables map[string]string // paths in or below roots, by the names of their variables
-	originals []watchedPath     // the roots and their entries, which no input should change
-	unknown   []watchedPath     // the folders that have no copies
-	doubt     string            // a warning that holds for all inputs, or empty
+	roots        []siteFolder      // none contains another one
+	variables    map[string]string // paths in or below roots, by the names of their variables
+	originals    []watchedPath     // the roots and their entries, which no input should change
+	uncopied     []watchedPath     // the folders that have no copies
+	fixedWarning string            // a warning that holds for all inputs, or empty
 }
 
 // siteFolder is a folder of the job, as the site has left it.
@@ -74,54 +76,59 @@ type watchedPath struct {
 func findSiteFolders(paths []batch.SitePath, mounts []string) *siteFolders {
 	s := &siteFolders{variables: map[string]string{}}
 	paths = slices.Clone(paths)
-	if i := slices.IndexFunc(paths, func(p batch.SitePath) bool { return p.Name == batch.ScratchVariable }); i >= 0 {
+	if i := slices.IndexFunc(paths, func(site batch.SitePath) bool { return site.Name == batch.ScratchVariable }); i >= 0 {
 		paths[i] = makeScratch(paths[i])
 	}
 	slices.SortStableFunc(paths, func(a, b batch.SitePath) int { return cmp.Compare(filepath.Clean(a.Value), filepath.Clean(b.Value)) }) // parents first
-	for _, p := range paths {
-		if p.Name != "TMPDIR" { // each attempt has its own
-			s.add(p)
+	for _, site := range paths {
+		if site.Name != "TMPDIR" { // each attempt has its own
+			s.add(site)
 		}
 	}
 	for _, path := range mounts {
 		warning := fmt.Sprintf("the inputs in an allocation have written to %.150s, which a job of sbatch has to itself; %s", path, ownFolderAdvice)
-		s.unknown = append(s.unknown, watch(path, warning))
+		s.uncopied = append(s.uncopied, newWatchedPath(path, warning))
 	}
 	return s
 }
 
 // makeScratch returns a folder of the job for SLURM_TMPDIR. The site's value can be a folder such
 // as /tmp, with the files of other jobs.
-func makeScratch(p batch.SitePath) batch.SitePath {
-	_ = os.MkdirAll(p.Value, 0o700) // some sites leave that to the script, which would get the same error
-	if p.OfJob {                    // the path has the ID of the job, so no other job uses it
-		return p
+func makeScratch(site batch.SitePath) batch.SitePath {
+	_ = os.MkdirAll(site.Value, 0o700) // some sites leave that to the script, which would get the same error
+	if site.OfJob {                    // the path has the ID of the job, so no other job uses it
+		return site
 	}
-	path, err := os.MkdirTemp(p.Value, "farm-job-")
+	path, err := os.MkdirTemp(site.Value, "farm-job-")
 	if err != nil { // a script could not write there either
-		return p
+		return site
 	}
-	return batch.SitePath{Name: p.Name, Value: path, OfJob: true}
+	return batch.SitePath{Name: site.Name, Value: path, OfJob: true}
 }
 
-func (s *siteFolders) add(p batch.SitePath) {
-	path := filepath.Clean(p.Value)
+// add records the folder that a variable of the site names, as a root to copy or as a path to
+// watch.
+func (s *siteFolders) add(site batch.SitePath) {
+	path := filepath.Clean(site.Value)
 	info, err := os.Stat(path)
 	isList := strings.Contains(path, ":") // a list of paths, like PATH
 	isMissing := errors.Is(err, fs.ErrNotExist) && !isList
 	isWritable := err == nil && info.IsDir() && unix.Access(path, unix.W_OK) == nil
+	if !isMissing && !isWritable { // inputs cannot keep files there
+		return
+	}
 	switch {
-	case !isMissing && !isWritable: // inputs cannot keep files there
 	case slices.ContainsFunc(s.roots, func(root siteFolder) bool { return isWithin(path, root.path) }):
-		s.variables[p.Name] = path
-	case !p.OfJob: // other jobs may use it too, so it is only watched
-		warning := fmt.Sprintf("the inputs in an allocation share $%s (%.150s), which has changed; if your site gives each job its own, %s", p.Name, path, ownFolderAdvice)
-		s.unknown = append(s.unknown, watch(path, warning))
+		s.variables[site.Name] = path
+	case !site.OfJob: // other jobs may use it too, so it is only watched
+		warning := fmt.Sprintf("the inputs in an allocation share $%s (%.150s), which has changed; if your site gives each job its own, %s", site.Name, path, ownFolderAdvice)
+		s.uncopied = append(s.uncopied, newWatchedPath(path, warning))
 	case isMissing:
-		s.roots, s.variables[p.Name] = append(s.roots, siteFolder{path: path, missing: true}), path
+		s.roots = append(s.roots, siteFolder{path: path, missing: true})
+		s.variables[site.Name] = path
 	default:
-		if err := s.addRoot(p.Name, path); err != nil {
-			s.doubt = fmt.Sprintf("the inputs in an allocation share $%s, because farm cannot copy it (%.200v); if they write to it, %s", p.Name, err, ownFolderAdvice)
+		if err := s.addRoot(site.Name, path); err != nil {
+			s.fixedWarning = fmt.Sprintf("the inputs in an allocation share $%s, because farm cannot copy it (%.200v); if they write to it, %s", site.Name, err, ownFolderAdvice)
 		}
 	}
 }
@@ -129,14 +136,14 @@ func (s *siteFolders) add(p batch.SitePath) {
 // addRoot adds a folder of the job that exists.
 func (s *siteFolders) addRoot(variable, path string) error {
 	root := siteFolder{path: path}
-	// Slurm can start a job again, and a worker without /var/tmp keeps its tasks in the site's
-	// TMPDIR.
-	ofFarm := []string{copiesName, filepath.Base(sandbox.WorkRoot(path))}
+	// farm's own subfolders are not copied. Copies can remain because Slurm has started the job
+	// again, and a worker without /var/tmp keeps its tasks in the site's TMPDIR.
+	farmFolders := []string{copiesName, filepath.Base(sandbox.WorkRoot(path))}
 	err := fs.WalkDir(os.DirFS(path), ".", func(name string, e fs.DirEntry, err error) error {
 		switch {
 		case err != nil, name == ".":
 			return err
-		case e.IsDir() && slices.Contains(ofFarm, e.Name()):
+		case e.IsDir() && slices.Contains(farmFolders, e.Name()):
 			return fs.SkipDir
 		case len(root.entries) == maxSiteEntries:
 			return fmt.Errorf("it has more than %d entries", maxSiteEntries)
@@ -151,12 +158,13 @@ func (s *siteFolders) addRoot(variable, path string) error {
 	if err := os.MkdirAll(filepath.Join(path, copiesName), 0o777); err != nil {
 		return err
 	}
-	s.roots, s.variables[variable] = append(s.roots, root), path
+	s.roots = append(s.roots, root)
+	s.variables[variable] = path
 	warning := fmt.Sprintf("an input has changed the folder of its whole allocation, %.150s, so the results can be wrong; "+
 		"use only the value of $%s with which the script starts, and change no large file that the site has put there", path, variable)
-	s.originals = append(s.originals, watch(path, warning))
+	s.originals = append(s.originals, newWatchedPath(path, warning))
 	for _, e := range root.entries {
-		s.originals = append(s.originals, watch(filepath.Join(path, e.name), warning))
+		s.originals = append(s.originals, newWatchedPath(filepath.Join(path, e.name), warning))
 	}
 	return nil
 }
@@ -170,14 +178,14 @@ func readSiteEntry(root, name string) (siteEntry, error) {
 	case info.IsDir():
 		return siteEntry{name: name, mode: info.Mode()}, nil
 	case info.Mode().IsRegular() && info.Size() <= maxSiteFileBytes:
-		if data, err := os.ReadFile(path); err == nil { // a link to an unreadable file is as good
+		if data, err := os.ReadFile(path); err == nil { // an unreadable file gets a link too
 			return siteEntry{name: name, mode: info.Mode(), data: data}, nil
 		}
 	}
 	return siteEntry{name: name, mode: fs.ModeSymlink}, nil
 }
 
-func watch(path, warning string) watchedPath {
+func newWatchedPath(path, warning string) watchedPath {
 	return watchedPath{path: path, modified: modifiedAt(path), warning: warning}
 }
 
@@ -190,15 +198,15 @@ func modifiedAt(path string) time.Time {
 	return info.ModTime()
 }
 
-// warning returns a sentence if inputs may have shared a folder, or "". A folder that contains the
-// folder of the client is no folder of a job.
+// warning returns a sentence if inputs may have shared a folder, or "". It ignores the folders that
+// contain the client's folder, because all inputs are meant to work there.
 func (s *siteFolders) warning(clientFolder string) string {
-	for _, p := range slices.Concat(s.originals, s.unknown) {
+	for _, p := range slices.Concat(s.originals, s.uncopied) {
 		if !isWithin(clientFolder, p.path) && !modifiedAt(p.path).Equal(p.modified) {
 			return p.warning
 		}
 	}
-	return s.doubt
+	return s.fixedWarning
 }
 
 // isWithin reports whether a clean path is a folder or lies below it.
@@ -210,10 +218,10 @@ type inputFolders struct {
 	variables map[string]string
 }
 
-// copyFor makes the copies for the input with a number. The caller must release them, also after an
+// copyFor makes the copies for the input at a position. The caller must release them, also after an
 // error.
 func (s *siteFolders) copyFor(input uint64) (inputFolders, error) {
-	own := inputFolders{variables: map[string]string{}}
+	copies := inputFolders{variables: map[string]string{}}
 	name := fmt.Sprintf("%d-%.8s", input, rand.Text())
 	for _, root := range s.roots {
 		path := filepath.Join(root.path, copiesName, name)
@@ -222,17 +230,17 @@ func (s *siteFolders) copyFor(input uint64) (inputFolders, error) {
 		if root.missing {
 			path = root.path + "-" + name
 		}
-		own.roots = append(own.roots, path)
+		copies.roots = append(copies.roots, path)
 		for variable, value := range s.variables {
 			if isWithin(value, root.path) {
-				own.variables[variable] = path + strings.TrimPrefix(value, root.path)
+				copies.variables[variable] = path + strings.TrimPrefix(value, root.path)
 			}
 		}
 		if err := root.copyTo(path); err != nil {
-			return own, fmt.Errorf("give the input a folder in %s: %w", root.path, err)
+			return copies, fmt.Errorf("give the input a folder in %s: %w", root.path, err)
 		}
 	}
-	return own, nil
+	return copies, nil
 }
 
 func (f siteFolder) copyTo(folder string) error {
@@ -261,20 +269,20 @@ func (f siteFolder) copyTo(folder string) error {
 
 // release removes SLURM_TMPDIR and the empty copies. Any other folder can outlive the job, and have
 // results.
-func (own inputFolders) release() {
-	_ = os.RemoveAll(own.variables[batch.ScratchVariable]) // the site removes the rest with the job
-	for _, path := range own.roots {
+func (f inputFolders) release() {
+	_ = os.RemoveAll(f.variables[batch.ScratchVariable]) // the site removes the rest with the job
+	for _, path := range f.roots {
 		_ = unix.Rmdir(path) // fails unless the folder is empty
 	}
 }
 
 // warning returns a sentence if the files that earlier inputs have left may have filled a disk, or
 // "".
-func (own inputFolders) warning() string {
-	for _, path := range own.roots {
+func (f inputFolders) warning() string {
+	for _, path := range f.roots {
 		var disk unix.Statfs_t
-		isKept := path != own.variables[batch.ScratchVariable] && !isEmptyFolder(path)
-		if isKept && unix.Statfs(path, &disk) == nil && disk.Bavail < disk.Blocks/fullDisk {
+		isKept := path != f.variables[batch.ScratchVariable] && !isEmptyFolder(path)
+		if isKept && unix.Statfs(path, &disk) == nil && disk.Bavail < disk.Blocks/fullDiskDivisor {
 			return fmt.Sprintf("farm keeps the files that the inputs leave in %.150s, and that disk is nearly full; let the script remove its files", filepath.Dir(path))
 		}
 	}

@@ -17,8 +17,9 @@ import (
 	"farm/internal/worker/internal/runner"
 )
 
-// This file passes Slurm's warning before the time limit on to the commands. Package batch explains
-// why Slurm cannot do that itself.
+// With "sbatch --signal", Slurm warns a job of its time limit by a signal, either to the script or
+// to its steps. A step here is what one call of srun starts. This file passes that warning on to
+// the commands. Package batch explains why Slurm cannot do that itself.
 
 // slurmTimeout limits the time for finding and signalling the steps of the allocation.
 const slurmTimeout = time.Minute
@@ -56,15 +57,15 @@ func (e *Executor) warn(ctx context.Context) (err error) {
 	if e.warningStops() {
 		e.Agent.StartNoMore()
 	}
-	for x := range e.running {
-		x.warned = x.warned || len(steps) > 0 // Slurm does not tell which command has started a step
-		switch s := syscall.Signal(e.warning.Signal); {
+	for ex := range e.running {
+		ex.warned = ex.warned || len(steps) > 0 // Slurm does not tell which command has started a step
+		switch sig := syscall.Signal(e.warning.Signal); {
 		case e.warning.ToScript:
-			x.tree.Warn(s, sandbox.FirstProcess)
+			ex.tree.Warn(sig, sandbox.FirstProcess)
 		case e.warningStops(): // a shell runs its trap only after the end of its child
-			x.tree.Warn(s, sandbox.AllButSrun)
+			ex.tree.Warn(sig, sandbox.AllButSrun)
 		case len(steps) == 0:
-			x.tree.Warn(s, sandbox.WithHandler)
+			ex.tree.Warn(sig, sandbox.WithHandler)
 		}
 	}
 	e.Agent.Unlock()
@@ -112,24 +113,26 @@ func otherSteps(ctx context.Context, job string) (steps []string, err error) {
 	return steps, nil
 }
 
-// timeAfter returns how long a command may go on after a signal to all processes. scancel can send
-// the warning in that way.
-func (x *execution) timeAfter(s syscall.Signal) time.Duration {
-	if int(s) == x.warning.Signal {
-		return max(x.warning.Lead, runner.SignalWait)
+// graceAfterSignal returns how long a command may go on after a signal to all processes. scancel
+// can send the warning in that way.
+func (ex *execution) graceAfterSignal(s syscall.Signal) time.Duration {
+	if int(s) == ex.warning.Signal {
+		return max(ex.warning.Lead, runner.SignalWait)
 	}
 	return runner.SignalWait
 }
 
 // checkWarning returns runner.ErrWarned if a command must run again, because it may have saved its
-// state and stopped early. In a job of its own, its end counts as under sbatch.
-func (x *execution) checkWarning(exit sandbox.Exit) error {
+// state and stopped early. If the command has the whole allocation, its exit code decides, as under
+// sbatch.
+func (ex *execution) checkWarning(exit sandbox.Exit) error {
 	switch {
-	case !x.warned && !exit.Warned: // no warning has reached it
-	case !x.hasWholeAllocation():
+	case !ex.warned && !exit.Warned: // no warning has reached it
+		return nil
+	case !ex.hasWholeAllocation():
 		return runner.ErrWarned
 	case exit.Code == 0:
-		x.attempt.Notice = "warning: a command has succeeded after the warning of Slurm, so its result is incomplete if it has stopped early; " +
+		ex.attempt.Notice = "warning: a command has succeeded after the warning of Slurm, so its result is incomplete if it has stopped early; " +
 			"with another exit code than 0, --retries continues it in a new job"
 	}
 	return nil

@@ -56,7 +56,8 @@ func (b *Budget) Free() int64 {
 // Release gives back what Reserve has returned.
 func (b *Budget) Release(n int64) {
 	if n > 0 {
-		b.free <- <-b.free + n
+		free := <-b.free
+		b.free <- free + n
 	}
 }
 

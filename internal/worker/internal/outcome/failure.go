@@ -35,13 +35,13 @@ const (
 
 // Reasons why an attempt has no effect without being a failure. Users do not see them.
 const (
-	Wait       = "wait"
-	Incomplete = "incomplete"
+	Wait       = "wait"       // the code waits for a condition
+	Incomplete = "incomplete" // the code lacks a namespace or a value, and runs again with it
 )
 
 // Limits of an error in a report.
 const (
-	MaxCause     = 512      // bytes of the cause with the beginning of the message
+	MaxCause     = 512      // bytes of Complete.Cause, which has the kind and the beginning of the message
 	maxErrorLen  = 16 << 10 // bytes of the message
 	maxStack     = 64       // lines of the stack
 	maxStackLine = 1 << 10  // bytes of one line, which can contain long names from user code
@@ -80,18 +80,18 @@ func OutOfMemory(limit int64) *Failure {
 }
 
 // SetEnding records a failure in a report, or a success if f is nil.
-func SetEnding(r *api.Complete, f *Failure) {
+func SetEnding(report *api.Complete, f *Failure) {
 	if f == nil {
-		r.Ending = api.Ending_SUCCESS
+		report.Ending = api.Ending_SUCCESS
 		return
 	}
-	r.Ending = endingOf(f)
-	r.Cause = text.Clip(text.Valid(f.Kind+": "+f.Text()), MaxCause)
+	report.Ending = endingOf(f)
+	report.Cause = text.Clip(text.Valid(f.Kind+": "+f.Text()), MaxCause)
 	if f.Kind == Wait || f.Kind == Incomplete { // the task runs again, and the leader keeps no outcome
-		r.Outcome = &api.Outcome{}
+		report.Outcome = &api.Outcome{}
 		return
 	}
-	r.Outcome.Error = text.TaskError(f.Kind, text.Clip(f.Text(), maxErrorLen), stackLines(f.Stack))
+	report.Outcome.Error = text.TaskError(f.Kind, text.Clip(f.Text(), maxErrorLen), stackLines(f.Stack))
 }
 
 // stackLines shortens a stack for a report.

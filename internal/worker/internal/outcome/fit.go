@@ -22,7 +22,7 @@ const (
 	// whole message.
 	maxResults      = 400 << 10
 	MaxLargeResults = 240 << 20
-	maxFailed       = 240 << 10 // errors of a job's inputs
+	maxFailedBytes  = 240 << 10 // errors of a job's inputs
 	MaxWaiterOutput = 16 << 20  // standard output that a waiting client receives, and the same for standard error
 	maxShownBytes   = 64 << 10  // the shortened form of a value that is omitted
 )
@@ -41,56 +41,61 @@ func (l Limits) KeptOutput() int {
 	return l.OutputBytes
 }
 
-// Seal sets the ending of a report from f, which is nil after a success, and the number of inputs
-// that are done. It then calls Fit, and returns its chunks.
-func (l Limits) Seal(r *api.Complete, in *api.Assign, f *Failure) []chunk.Chunk {
-	r.Done = DoneInputs(in, r.Outcome, f)
-	SetEnding(r, f)
-	chunks, err := l.Fit(r)
+// Seal sets the ending of a report from failure, which is nil after a success, and the number of
+// inputs that are done. It then calls Fit, and returns its chunks.
+func (l Limits) Seal(report *api.Complete, assign *api.Assign, failure *Failure) []chunk.Chunk {
+	report.Done = DoneInputs(assign, report.Outcome, failure)
+	SetEnding(report, failure)
+	chunks, err := l.Fit(report)
 	if err != nil {
-		r.Put, r.Delete, r.Submits, r.Files, r.Done, r.Outcome = nil, nil, nil, nil, 0, &api.Outcome{}
-		SetEnding(r, &Failure{Kind: Internal, Message: "the result cannot be stored: " + err.Error(), Permanent: true})
+		report.Put, report.Delete, report.Submits, report.Files = nil, nil, nil, nil
+		report.Done = 0
+		report.Outcome = &api.Outcome{}
+		SetEnding(report, &Failure{Kind: Internal, Message: "the result cannot be stored: " + err.Error(), Permanent: true})
 	}
 	return chunks
 }
 
-// Fit shortens the outcome of a report to the limits for stored tasks. Output ends
-// with a whole line. A result that is too large moves into chunks, to which the report
+// Fit shortens the outcome of a report to the limits for stored tasks. Output is cut
+// after a whole line if possible. A result that is too large moves into chunks, to which the report
 // refers.
 //
 // Fit returns the chunks that the cluster must have before the report. They can also
 // contain the complete output for clients that wait for the task. The cluster keeps those
 // chunks only for some minutes, because no stored data refers to them.
-func (l Limits) Fit(r *api.Complete) (chunks []chunk.Chunk, err error) {
-	o, limit := r.Outcome, l.OutputBytes
-	// The value is complete, and has a form for people too.
-	if o.ValueMissing == "" && len(o.ValueShown) > 0 {
-		fitShown(o, limit)
+func (l Limits) Fit(report *api.Complete) (chunks []chunk.Chunk, err error) {
+	out, limit := report.Outcome, l.OutputBytes
+	// ValueShown is a form of the value for people. Beside a complete value, it is dispensable.
+	if out.ValueMissing == "" && len(out.ValueShown) > 0 {
+		fitShown(out, limit)
 	}
-	if len(o.Stdout) <= limit && len(o.Stderr) <= limit && storedSize(o) <= MaxBytes {
+	if len(out.Stdout) <= limit && len(out.Stderr) <= limit && storedSize(out) <= MaxBytes {
 		return nil, nil
 	}
-	complete := &api.Outcome{Stdout: o.Stdout, Stderr: o.Stderr, StdoutCut: o.StdoutCut, StderrCut: o.StderrCut}
-	shortened := shorten(&o.Stdout, &o.StdoutCut, limit)
-	shortened = shorten(&o.Stderr, &o.StderrCut, limit) || shortened
-	if !l.Chunks && storedSize(o) > MaxBytes {
-		o.Exact = nil
+	fullOutput := &api.Outcome{Stdout: out.Stdout, Stderr: out.Stderr, StdoutCut: out.StdoutCut, StderrCut: out.StderrCut}
+	shortened := shorten(&out.Stdout, &out.StdoutCut, limit)
+	shortened = shorten(&out.Stderr, &out.StderrCut, limit) || shortened
+	if !l.Chunks && storedSize(out) > MaxBytes {
+		out.Exact = nil // clients in Go can use the JSON instead
 	}
-	switch large := storedSize(o) > MaxBytes; {
-	case large && len(o.Value)+len(o.Results)+len(o.Encoded)+len(o.Exact) > 0 && l.Chunks:
-		result := &api.Outcome{Value: o.Value, Results: o.Results, Encoded: o.Encoded, Exact: o.Exact, ResultType: o.ResultType, Missing: o.Missing}
-		if r.LargeResult, chunks, err = transfer.CutOutcome(result); err != nil {
+	isTooLarge := storedSize(out) > MaxBytes
+	hasResult := len(out.Value)+len(out.Results)+len(out.Encoded)+len(out.Exact) > 0
+	switch {
+	case isTooLarge && hasResult && l.Chunks:
+		result := &api.Outcome{Value: out.Value, Results: out.Results, Encoded: out.Encoded, Exact: out.Exact, ResultType: out.ResultType, Missing: out.Missing}
+		if report.LargeResult, chunks, err = transfer.CutOutcome(result); err != nil {
 			return nil, err
 		}
-		o.Value, o.Results, o.Encoded, o.Exact, o.ResultType, o.Missing = nil, nil, nil, nil, "", nil
-	case large && len(o.Value) > 0: // the worker cannot upload chunks
-		o.ValueMissing = fmt.Sprintf("it has %d bytes of JSON, too many to store with a task; farm get prints a variable of any size", len(o.Value))
-		o.Value, o.ValueShown = nil, clip(o.Value, maxShownBytes)
+		out.Value, out.Results, out.Encoded, out.Exact, out.ResultType, out.Missing = nil, nil, nil, nil, "", nil
+	case isTooLarge && len(out.Value) > 0: // the worker cannot upload chunks
+		out.ValueMissing = fmt.Sprintf("it has %d bytes of JSON, too many to store with a task; farm get prints a variable of any size", len(out.Value))
+		out.ValueShown = clip(out.Value, maxShownBytes)
+		out.Value = nil
 	}
 	if shortened && l.Chunks {
-		var rest []chunk.Chunk
-		o.Whole, rest, err = transfer.CutOutcome(complete)
-		chunks = append(chunks, rest...)
+		var outputChunks []chunk.Chunk
+		out.Whole, outputChunks, err = transfer.CutOutcome(fullOutput)
+		chunks = append(chunks, outputChunks...)
 	}
 	return chunks, err
 }
@@ -102,7 +107,8 @@ func fitShown(o *api.Outcome, outputLimit int) {
 		o.ValueShown = append(clip(o.ValueShown, maxShownBytes-len("…")), "…"...)
 	}
 	needsChunksAnyway := len(o.Exact) > 0 && len(o.Exact[0]) > maxShownBytes
-	if !needsChunksAnyway && storedSize(o)-max(len(o.Stdout)-outputLimit, 0)-max(len(o.Stderr)-outputLimit, 0) > MaxBytes {
+	outputToCut := max(len(o.Stdout)-outputLimit, 0) + max(len(o.Stderr)-outputLimit, 0)
+	if !needsChunksAnyway && storedSize(o)-outputToCut > MaxBytes {
 		o.ValueShown = nil
 	}
 }
@@ -116,17 +122,17 @@ func storedSize(o *api.Outcome) int {
 	return n
 }
 
-// shorten cuts output after the last line that fits. It reports whether it removed
-// something.
-func shorten(b *[]byte, cut *bool, limit int) bool {
-	if len(*b) <= limit {
+// shorten cuts output after the last line that fits. If it removes something, it sets
+// *isCut and reports true.
+func shorten(output *[]byte, isCut *bool, limit int) bool {
+	if len(*output) <= limit {
 		return false
 	}
-	*cut = true
-	if end := bytes.LastIndexByte((*b)[:limit], '\n'); end >= 0 {
-		*b = (*b)[:end+1]
+	*isCut = true
+	if end := bytes.LastIndexByte((*output)[:limit], '\n'); end >= 0 {
+		*output = (*output)[:end+1]
 	} else {
-		*b = clip(*b, limit)
+		*output = clip(*output, limit)
 	}
 	return true
 }

@@ -27,13 +27,13 @@ type Results struct {
 	Failed  []InputError // errors of single inputs
 	Missing []InputError // reasons why results are null: JSON cannot represent them
 	Encoded [][]byte     // results for a fold in farm's own encoding, if JSON cannot represent all of them
-	Exact   [][]byte     // the same for clients in Go, or the value of a cell
+	Exact   [][]byte     // results, or the value of a cell, in farm's own encoding for clients in Go
 	Type    string       // type of the results for a fold
 }
 
 // Add adds the result of the next input. encoded can be nil. missing is the reason why there is no
 // JSON, or empty.
-func (r *Results) Add(j, encoded []byte, missing string) {
+func (r *Results) Add(resultJSON, encoded []byte, missing string) {
 	i := len(r.JSON)
 	if encoded != nil {
 		// Earlier results without an encoded form get nil.
@@ -41,15 +41,16 @@ func (r *Results) Add(j, encoded []byte, missing string) {
 		r.Encoded[i] = encoded
 	}
 	if missing != "" {
-		r.Missing = append(r.Missing, InputError{i, text.Clip(missing, maxInputError)})
-		j = json.RawMessage("null")
+		r.Missing = append(r.Missing, InputError{Index: i, Message: text.Clip(missing, maxInputError)})
+		resultJSON = json.RawMessage("null")
 	}
-	r.JSON = append(r.JSON, j)
+	r.JSON = append(r.JSON, resultJSON)
 }
 
 // AddExact gives the last result its form for clients in Go, which can be nil.
 func (r *Results) AddExact(exact []byte) {
 	if exact != nil {
+		// Earlier results without an exact form get nil.
 		r.Exact = append(r.Exact, make([][]byte, len(r.JSON)-len(r.Exact))...)
 		r.Exact[len(r.JSON)-1] = exact
 	}
@@ -57,7 +58,7 @@ func (r *Results) AddExact(exact []byte) {
 
 // AddError adds the error of the next input.
 func (r *Results) AddError(message string) {
-	r.Failed = append(r.Failed, InputError{len(r.JSON), text.Clip(message, maxInputError)})
+	r.Failed = append(r.Failed, InputError{Index: len(r.JSON), Message: text.Clip(message, maxInputError)})
 	r.JSON = append(r.JSON, nil)
 }
 
@@ -67,10 +68,10 @@ func (r *Results) FailMissing() {
 	if len(r.Missing) == 0 {
 		return
 	}
-	for _, x := range r.Missing {
-		if x.Index >= len(r.Encoded) || r.Encoded[x.Index] == nil {
-			r.JSON[x.Index] = nil
-			r.Failed = append(r.Failed, x)
+	for _, missing := range r.Missing {
+		if missing.Index >= len(r.Encoded) || r.Encoded[missing.Index] == nil {
+			r.JSON[missing.Index] = nil
+			r.Failed = append(r.Failed, missing)
 		}
 	}
 	slices.SortFunc(r.Failed, func(a, b InputError) int { return a.Index - b.Index })
@@ -114,16 +115,16 @@ func (r *Results) addTo(o *api.Outcome) {
 		return
 	}
 	failed := map[int]*api.TaskError{}
-	for _, x := range r.Failed {
-		failed[x.Index] = text.TaskError(Call, x.Message, nil)
-		o.Failed = append(o.Failed, &api.InputError{Index: uint32(x.Index), Error: failed[x.Index]})
+	for _, inputErr := range r.Failed {
+		failed[inputErr.Index] = text.TaskError(Call, inputErr.Message, nil)
+		o.Failed = append(o.Failed, &api.InputError{Index: uint32(inputErr.Index), Error: failed[inputErr.Index]})
 	}
-	for _, x := range r.Missing {
-		if e := failed[x.Index]; e != nil { // FailMissing has let this input fail
+	for _, inputErr := range r.Missing {
+		if e := failed[inputErr.Index]; e != nil { // FailMissing has let this input fail
 			e.Kind = Limit
 			continue
 		}
-		o.Missing = append(o.Missing, &api.InputError{Index: uint32(x.Index), Error: &api.TaskError{Kind: Limit, Message: x.Message}})
+		o.Missing = append(o.Missing, &api.InputError{Index: uint32(inputErr.Index), Error: &api.TaskError{Kind: Limit, Message: inputErr.Message}})
 	}
 }
 
@@ -145,25 +146,27 @@ func (l Limits) FillPartial(o *api.Outcome, r *Results) {
 		return
 	}
 	r.addTo(o)
-	n := 0
-	for _, x := range o.Failed {
-		n += proto.Size(x.Error)
+	errorBytes := 0
+	for _, inputErr := range o.Failed {
+		errorBytes += proto.Size(inputErr.Error)
 	}
-	if n+leaderstream.OutcomeSize(o) > MaxBytes && (n > maxFailed || !l.Chunks) {
+	// Large results can move into chunks, but the errors cannot.
+	chunksHelp := l.Chunks && errorBytes <= maxFailedBytes
+	if errorBytes+leaderstream.OutcomeSize(o) > MaxBytes && !chunksHelp {
 		o.Results, o.Failed, o.Missing, o.Encoded, o.Exact, o.ResultType = nil, nil, nil, nil, nil, ""
 	}
 }
 
 // DoneInputs returns the number of inputs of the job for which the attempt has a result. A
 // stopped attempt has none.
-func DoneInputs(in *api.Assign, o *api.Outcome, f *Failure) uint64 {
+func DoneInputs(assign *api.Assign, o *api.Outcome, failure *Failure) uint64 {
 	switch {
-	case in.Fold && f == nil && (len(in.Results) > 0 || in.LargeResult != nil):
+	case assign.Fold && failure == nil && (len(assign.Results) > 0 || assign.LargeResult != nil):
 		return 1 // the function of the fold was called, so the task has the fold's value
-	case in.Job == "" || in.Fold:
+	case assign.Job == "" || assign.Fold:
 		return 0
-	case f == nil:
-		return uint64(max(len(o.Results), 1))
+	case failure == nil:
+		return uint64(max(len(o.Results), 1)) // a task with one value has no list of results
 	}
 	return uint64(len(o.Results) - len(o.Failed))
 }

@@ -30,7 +30,7 @@ func wantTimeout(t *testing.T, x *execution, err error) {
 func TestHungHomeTimesOut(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		x := timedExecution(t, "")
-		err := x.awaitLook(func() error {
+		err := x.awaitFileCheck(func() error {
 			<-t.Context().Done()
 			return nil
 		})
@@ -46,7 +46,7 @@ func TestHungLookAtNamedFiles(t *testing.T) {
 			phases := make(chan string, 2)
 			phases <- "before"
 			phases <- "after"
-			files, err := x.watchNamed(func(string) bool {
+			files, err := x.watchNamedFiles(func(string) bool {
 				if <-phases == hangs {
 					<-t.Context().Done()
 				}
