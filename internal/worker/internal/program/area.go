@@ -15,7 +15,8 @@ import (
 const minAreaBytes = 32 << 10
 
 // moveToArea writes the frame of a large request to the area of the process. It returns what must
-// go through the pipe: a frame that announces the request, or the given one.
+// go through the pipe: a frame that announces the request, or the unchanged parts if the request
+// cannot use the area.
 func (c *exchange) moveToArea(parts [][]byte) [][]byte {
 	size := 0
 	for _, part := range parts {
@@ -29,14 +30,15 @@ func (c *exchange) moveToArea(parts [][]byte) [][]byte {
 	for _, part := range parts {
 		free = free[copy(free, part):]
 	}
-	announcement, _ := frame.End(wire.AppendUint(frame.Start(nil, protocol.FrameRequestInArea), uint64(size))) // it is small
+	b := wire.AppendUint(frame.Start(nil, protocol.FrameRequestInArea), uint64(size))
+	announcement, _ := frame.End(b) // only a frame that is too large fails
 	return [][]byte{announcement}
 }
 
 // releaseArea unmaps the area after the end of the process.
 func (p *process) releaseArea() {
 	if p.area != nil {
-		_ = unix.Munmap(p.area) // it fails only for other memory
+		_ = unix.Munmap(p.area) // it fails only for memory that Mmap has not returned
 		p.area = nil
 	}
 }

@@ -9,12 +9,15 @@ import (
 	"farm/internal/worker/internal/workdir"
 )
 
+// A checkpoint has the data that a call saves, and the files that the call has written so far. A
+// later attempt that loads the checkpoint gets these files back into its folder.
+
 // checkpointFiles is what an exchange knows about the files of its checkpoints. The goroutine of
 // its subprocess.Relay owns it until the relay has stopped.
 type checkpointFiles struct {
-	mu      sync.Mutex      // held while the folder is read, restored or cleaned
-	current map[uint32]bool // inputs whose folder is at least as new as their checkpoint
-	lost    error           // why the files of a loaded checkpoint are missing; the process was killed for it
+	mu         sync.Mutex      // held while the folder is read, restored or cleaned
+	current    map[uint32]bool // inputs whose folder is at least as new as their checkpoint
+	restoreErr error           // why the files of a loaded checkpoint are missing; the process was killed for it
 }
 
 func (f *checkpointFiles) setCurrent(input uint32) {
@@ -71,7 +74,7 @@ func (c *exchange) LoadCheckpoint(ctx context.Context, a *attempts.Attempt, inpu
 		// The program must neither go on with a part of its files, nor be blamed for the worker's
 		// disk.
 		if ctx.Err() == nil {
-			c.files.lost = fmt.Errorf("restore the files of the checkpoint: %w", err)
+			c.files.restoreErr = fmt.Errorf("restore the files of the checkpoint: %w", err)
 			c.child.Kill()
 		}
 		return nil, err

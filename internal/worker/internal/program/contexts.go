@@ -9,10 +9,13 @@ import (
 	"farm/internal/work/resources/offer"
 )
 
-// Without a deployment, each namespace has a process of its own. Programs rely on that: a method
-// may keep an index of its fields in a package-level variable. The start of a process costs ten
-// times as much as a call, so a worker keeps hundreds of them, as far as it has the open files and
-// the memory.
+// Without a deployment, each namespace (a context, to users) has a process of its own. Programs
+// rely on that: a method may keep an index of its fields in a package-level variable. The start of
+// a process costs ten times as much as a call, so a worker keeps hundreds of them, as far as it has
+// the open files and the memory.
+//
+// A place is room for one idle process in the pool. This file decides how many places there are,
+// and which process loses its place.
 //
 // The caller of each function in this file must hold the agent's lock.
 
@@ -28,9 +31,9 @@ const (
 
 // contexts is the state for the processes of namespaces without a deployment.
 type contexts struct {
-	places    int             // further places in the pool, which processes get only if memory is spare
-	displaced map[string]bool // namespaces in use that have lost their process to others
-	warnedAt  time.Time
+	extraPlaces int             // further places in the pool, which processes get only if memory is spare
+	displaced   map[string]bool // namespaces in use that have lost their process to others
+	warnedAt    time.Time
 }
 
 // contextPlaces returns the number of further places in the pool for these processes. Containers
@@ -55,14 +58,14 @@ func (e *Executor) limitIdle() {
 // isCrowded reports whether the processes of the ordinary slots exceed the pool, or hold memory
 // that tasks need. trimIdle limits the processes in the slots of deployments.
 func (e *Executor) isCrowded() bool {
-	assured := IdlePerSlot*e.cfg.Slots + e.receivers // places that need no spare memory
+	assured := IdlePerSlot*e.cfg.Slots + e.receiverPlaces // places that need no spare memory
 	if len(e.idle) <= assured {
 		return false
 	}
 	var count int
 	var bytes int64
 	for _, p := range e.idle {
-		if p.inOwnSlot {
+		if p.inDeploymentSlot {
 			continue
 		}
 		count++
@@ -71,22 +74,24 @@ func (e *Executor) isCrowded() bool {
 		}
 	}
 	spare := e.Agent.PoolMemory(e.cfg.Limits.OverheadBytes, 0)
-	return count > assured+e.contexts.places || (count > assured && bytes > max(spare, 0))
+	lacksPlaces := count > assured+e.contexts.extraPlaces
+	lacksMemory := count > assured && bytes > max(spare, 0)
+	return lacksPlaces || lacksMemory
 }
 
 // chooseVictim returns the process that leaves a crowded pool.
 //
 // That is usually the one that has waited longest. But a step calls its namespaces in turn, so the
 // next call needs exactly that process: with 101 namespaces and 100 places, every call would start
-// a process. If the oldest process is still in use, the process of a random small namespace
-// therefore leaves instead. The processes of working copies leave last.
+// a process. If the oldest process has had a call within IdleTime, the process of a random small
+// namespace therefore leaves instead. The processes of working copies leave last.
 func (e *Executor) chooseVictim() *process {
-	i := slices.IndexFunc(e.idle, func(p *process) bool { return !p.inOwnSlot && !p.servesStoreIntervals() })
+	i := slices.IndexFunc(e.idle, func(p *process) bool { return !p.inDeploymentSlot && !p.servesStoreIntervals() })
 	if i < 0 {
-		i = slices.IndexFunc(e.idle, func(p *process) bool { return !p.inOwnSlot && !p.keeps })
+		i = slices.IndexFunc(e.idle, func(p *process) bool { return !p.inDeploymentSlot && !p.isStateful })
 	}
 	if i < 0 {
-		i = slices.IndexFunc(e.idle, func(p *process) bool { return !p.inOwnSlot })
+		i = slices.IndexFunc(e.idle, func(p *process) bool { return !p.inDeploymentSlot })
 	}
 	oldest := e.idle[i]
 	if !oldest.hasSmallContext() || time.Since(oldest.idleSince) > IdleTime {
@@ -94,27 +99,29 @@ func (e *Executor) chooseVictim() *process {
 	}
 	small := slices.DeleteFunc(slices.Clone(e.idle), func(p *process) bool { return !p.hasSmallContext() })
 	victim := small[rand.IntN(len(small))]
-	e.contexts.displace(victim.identity.namespace)
+	e.contexts.recordDisplaced(victim.key.namespace)
 	return victim
 }
 
 // hasSmallContext reports whether a waiting process serves a namespace without a deployment that is
 // small enough to share a process if it had a deployment.
 func (p *process) hasSmallContext() bool {
-	isOrdinary := p.receiver != nil && p.identity.deployment == "" && !p.keeps
+	isOrdinary := p.receiver != nil && p.key.deployment == "" && !p.isStateful
 	return isOrdinary && p.receiver.namespace.ItemBytes <= maxSharedBytes
 }
 
-// displace records that a namespace in use has lost its process. A full set starts again.
-func (c *contexts) displace(namespace string) {
+// recordDisplaced records that a namespace in use has lost its process. It empties a full set
+// first.
+func (c *contexts) recordDisplaced(namespace string) {
 	if c.displaced == nil || len(c.displaced) >= maxDisplaced {
 		c.displaced = map[string]bool{}
 	}
 	c.displaced[namespace] = true
 }
 
-// warns reports whether a call that must start a process for its namespace gets crowdedWarning.
-func (c *contexts) warns(namespace string) bool {
+// shouldWarn reports whether a call that must start a process for its namespace gets
+// crowdedWarning. It forgets that the namespace was displaced, and records the time of a warning.
+func (c *contexts) shouldWarn(namespace string) bool {
 	wasDisplaced := c.displaced[namespace]
 	delete(c.displaced, namespace)
 	if !wasDisplaced || time.Since(c.warnedAt) < crowdedPause {

@@ -14,7 +14,7 @@ import (
 // listDirectMessages returns the direct messages that can follow the call. The caller must hold the
 // lock.
 func (x *execution) listDirectMessages() []protocol.DirectMessage {
-	next := x.attempt.NextDirectMessages(func(call string) bool { return kinds.ReceiverOf(call) == x.identity.receiver })
+	next := x.attempt.NextDirectMessages(func(call string) bool { return kinds.ReceiverOf(call) == x.key.receiver })
 	messages := make([]protocol.DirectMessage, len(next))
 	for i := range next {
 		task := x.attempt.FurtherTask(i)
@@ -25,21 +25,27 @@ func (x *execution) listDirectMessages() []protocol.DirectMessage {
 
 // offerDirectMessages adds the direct messages to the request if its process can deliver them.
 func (c *exchange) offerDirectMessages() {
-	c.attempt.FurtherBegun, c.request.Method.Further = 0, nil
-	if c.knowsDirectMessages && !c.method.encodes && len(c.method.further) > 0 {
-		c.request.Method.Further = c.method.further
+	c.attempt.FurtherBegun = 0
+	c.request.Method.Further = nil
+	if c.knowsDirectMessages && !c.method.encodes && len(c.method.directMessages) > 0 {
+		c.request.Method.Further = c.method.directMessages
+		// Unread output in its pipes tells the process that a message has printed something.
 		c.output.Hold(protocol.DirectMessagesTime)
 	}
 }
 
 // beginDirectMessage handles protocol.FrameNextDirectMessage.
 func (c *exchange) beginDirectMessage() error {
-	further, s := c.request.Method.Further, &c.subtasks
+	further := c.request.Method.Further
 	if c.attempt.FurtherBegun == len(further) {
 		return frame.ErrInvalid
 	}
 	// The limits for subtasks begin again with each message.
-	*s = subtasks{directMessage: further[c.attempt.FurtherBegun].Task, earlier: s.all(), messageBindings: s.messageBindings}
+	c.subtasks = subtasks{
+		directMessage:   further[c.attempt.FurtherBegun].Task,
+		earlier:         c.subtasks.all(),
+		messageBindings: c.subtasks.messageBindings,
+	}
 	c.attempt.FurtherBegun++
 	c.link.NextInput()
 	return nil

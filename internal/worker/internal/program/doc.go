@@ -1,5 +1,13 @@
 // Package program is the executor for programs: it runs users' executables in the sandbox.
 //
+// [Executor] has the pool of idle processes (executor.go). An execution is one attempt
+// (execution.go), a process is one running program (process.go), and an exchange is one request of
+// an execution to a process (exchange.go). "The lock" is always the lock of the agent.
+//
+// Many functions return both a failure and an error. A failure is the outcome of the task, and goes
+// into its report. An error comes from the worker's own steps, and runner.Attempt.ReportError
+// decides who is to blame for it.
+//
 // # Processes
 //
 // A process calls functions for many tasks, one task at a time. It serves only tasks with the same

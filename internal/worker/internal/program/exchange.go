@@ -32,12 +32,17 @@ const (
 	contextGrace = 2 * time.Second
 )
 
-// errStale reports that a process from the pool had died, has broken the protocol, or has failed in
-// a way that leftovers of its earlier calls can explain. An earlier task can be the cause, so the
-// attempt begins again in a new process.
-var errStale = errors.New("the process from the pool is unusable")
+// errRetryInNewProcess reports that a process from the pool had died, has broken the protocol, or
+// has failed in a way that leftovers of its earlier calls can explain. An earlier task can be the
+// cause, so the attempt begins again in a new process.
+var errRetryInNewProcess = errors.New("the process from the pool is unusable")
 
-// exchange is one request to a process, with all frames up to its response.
+// exchange is one request to a process, with all frames up to its response. It embeds both sides,
+// so its methods use their fields directly: request, method and attempt belong to the execution,
+// and link, child, folder and receiver to the process.
+//
+// A new process first announces that it is ready. The worker sends the request, and answers the
+// frames with which the call asks for something, until the response arrives or the process ends.
 type exchange struct {
 	*execution
 	*process
@@ -45,47 +50,50 @@ type exchange struct {
 	files       checkpointFiles
 }
 
-// refusal is an error for which the worker ends an exchange, although the process has kept to the
-// protocol.
-type refusal struct {
+// abortError is an error for which the worker ends an exchange, although the process has kept to
+// the protocol.
+type abortError struct {
 	failure *outcome.Failure // nil if a step of the worker has failed
 	err     error
 }
 
-func (r *refusal) Error() string { return "the worker has ended the exchange" }
+func (r *abortError) Error() string { return "the worker has ended the exchange" }
 
 // exchange gives the remaining inputs to a process, and takes its results. It returns the reason
-// why the task as a whole has failed, or an error of the worker's own steps. The result spent
+// why the task as a whole has failed, or an error of the worker's own steps. The result mustEnd
 // reports whether the process must end.
-func (x *execution) exchange(p *process) (f *outcome.Failure, spent bool, err error) {
+func (x *execution) exchange(p *process) (failure *outcome.Failure, mustEnd bool, err error) {
 	c := &exchange{execution: x, process: p, checkpoints: subprocess.Relay{Agent: x.Agent, Attempt: x.attempt.Attempt}}
 	c.checkpoints.Store = c
-	c.watch()
-	spent, err = c.converse()
-	f, err = c.ending(err)
-	if f != nil || err != nil {
-		p.kill() // a reply to a checkpoint may wait for it
+	c.watchFolder()
+	mustEnd, err = c.roundTrip()
+	failure, err = c.interpretEnd(err)
+	if failure != nil || err != nil {
+		p.kill() // the relay may be blocked in a write to the process
 	}
-	spent = !c.checkpoints.Stop() || spent
+	if intact := c.checkpoints.Stop(); !intact {
+		mustEnd = true
+	}
 	p.link.End()
-	if c.files.lost != nil && x.ctx.Err() == nil {
-		return nil, true, x.attempt.CheckFolder(p.folder, c.files.lost)
+	// If the worker has killed the process because of its files, that cause replaces the result.
+	if c.files.restoreErr != nil && x.ctx.Err() == nil {
+		return nil, true, x.attempt.CheckFolder(p.folder, c.files.restoreErr)
 	}
-	if e := c.exceeded.Load(); e != nil && x.ctx.Err() == nil {
-		if runner.IsFault(*e) {
-			return nil, true, *e
+	if folderErr := c.folderError.Load(); folderErr != nil && x.ctx.Err() == nil {
+		if runner.IsFault(*folderErr) {
+			return nil, true, *folderErr
 		}
-		return x.failureOf(*e), true, nil
+		return x.failureOf(*folderErr), true, nil
 	}
-	return f, spent, err
+	return failure, mustEnd, err
 }
 
-// converse sends the request, and handles frames up to the response. The function main has no
+// roundTrip sends the request, and handles frames up to the response. The function main has no
 // response, so it always ends with an error.
-func (c *exchange) converse() (spent bool, err error) {
-	warm := c.ready
+func (c *exchange) roundTrip() (mustEnd bool, err error) {
+	isWarm := c.ready
 	c.ignoresStops = false // the response sets it again
-	if !warm {
+	if !isWarm {
 		if err := c.awaitReady(); err != nil {
 			return true, err
 		}
@@ -99,65 +107,87 @@ func (c *exchange) converse() (spent bool, err error) {
 	c.requests++
 	c.request.Number = c.requests
 	c.planYield()
-	b, err := subprocess.StartRequest(c.buf, protocol.FrameRequest, c.requestBytes())
 	defer c.gather.Reset()
-	var parts [][]byte
-	if err == nil {
-		b = c.request.AppendGathered(b, &c.gather)
-		parts, err = c.gather.End(b, 0)
+	parts, err := c.encodeRequest()
+	if err != nil {
+		return true, &abortError{err: err}
+	}
+	if c.link.Begin(c.timeLimit()) != subprocess.NotInterrupted {
+		return true, os.ErrDeadlineExceeded
+	}
+	c.places.Pass(c.request.Place)
+	written, err := c.link.WriteAll(c.moveToArea(parts))
+	if diedInPool := isWarm && written == 0 && errors.Is(err, syscall.EPIPE); diedInPool {
+		return true, &abortError{err: errRetryInNewProcess}
 	}
 	if err != nil {
-		return true, &refusal{err: err}
+		return true, err
+	}
+	return c.awaitResponse()
+}
+
+// encodeRequest returns the frame of the request in parts, which are valid until c.gather is reset.
+func (c *exchange) encodeRequest() (parts [][]byte, err error) {
+	b, err := subprocess.StartRequest(c.buf, protocol.FrameRequest, c.requestBytes())
+	if err != nil {
+		return nil, err
+	}
+	b = c.request.AppendGathered(b, &c.gather)
+	if parts, err = c.gather.End(b, 0); err != nil {
+		return nil, err
 	}
 	c.buf = b
 	if cap(b) > frame.MaxKeptBuffer {
 		c.buf = nil
 	}
-	limit, restarts := c.timeout, 0
+	return parts, nil
+}
+
+// timeLimit returns the timeout of the request, and how often the process may restart that timeout
+// for a further input or direct message.
+func (c *exchange) timeLimit() (timeout time.Duration, restarts int) {
+	timeout = c.timeout
 	if mapjob.IsTrial(c.attempt.Work, c.attempt.Number) && c.request.YieldAfter == 0 {
-		limit = min(limit, mapjob.TrialTime)
+		// A large batch that cannot yield is on trial: the farm divides it unless it is quick.
+		timeout = min(timeout, mapjob.TrialTime)
 	} else if c.request.Job != "" { // each input of a job has its own timeout
 		restarts = len(c.request.Inputs) - 1
 	}
 	if c.method != nil {
 		restarts = max(restarts, len(c.request.Method.Further))
 	}
-	if c.link.Begin(limit, restarts) != subprocess.NotInterrupted {
-		return true, os.ErrDeadlineExceeded
-	}
-	c.places.Pass(c.request.Place)
-	// A broken pipe before the first byte means that the process had died in the pool.
-	if n, err := c.link.WriteAll(c.moveToArea(parts)); warm && n == 0 && errors.Is(err, syscall.EPIPE) {
-		return true, &refusal{err: errStale}
-	} else if err != nil {
-		return true, err
-	}
+	return timeout, restarts
+}
+
+// awaitResponse handles the frames of the process until its response has arrived.
+func (c *exchange) awaitResponse() (mustEnd bool, err error) {
 	// The process may ask for a clean folder once between two inputs.
-	for cleanings := len(c.request.Inputs) - 1; ; {
+	cleaningsLeft := len(c.request.Inputs) - 1
+	for {
 		budget := c.Budget
 		if c.attempt.Reserved > 0 {
 			budget = nil // attempts that hold memory and wait for more could block each other
 		}
 		c.reads.Add(1) // odd during a read, for isAsleep
-		t, body, reserved, err := c.link.Read(c.frameLimit(), budget)
+		frameType, body, reserved, err := c.link.Read(c.frameLimit(), budget)
 		c.reads.Add(1)
-		if t == protocol.FrameResponse {
+		if frameType == protocol.FrameResponse {
 			c.attempt.Reserved += reserved
 			return c.takeResponse(body)
 		}
-		if t == protocol.FrameStore { // the changes stay in memory until the report is answered
+		if frameType == protocol.FrameStore { // the changes stay in memory until the report is answered
 			c.attempt.Reserved += reserved
 		} else {
 			c.Budget.Release(reserved)
 		}
-		if t == protocol.FrameClean {
-			cleanings--
-			if cleanings < 0 {
+		if frameType == protocol.FrameClean {
+			cleaningsLeft--
+			if cleaningsLeft < 0 {
 				return true, frame.ErrInvalid
 			}
 		}
 		if err == nil {
-			err = c.handle(t, body)
+			err = c.handleFrame(frameType, body)
 		}
 		if err != nil {
 			return true, err
@@ -187,20 +217,20 @@ func (c *exchange) frameLimit() uint32 {
 
 // awaitReady waits for the first frame of a new process.
 func (c *exchange) awaitReady() error {
-	const maxReady = 64
+	const maxReadyBytes = 64
 	if c.link.Begin(max(c.timeout, c.cfg.Limits.StartTimeout), 0) != subprocess.NotInterrupted {
 		return os.ErrDeadlineExceeded
 	}
-	t, body, _, err := c.link.Read(maxReady, nil)
+	frameType, body, _, err := c.link.Read(maxReadyBytes, nil)
 	if err != nil {
 		return err
 	}
 	r := wire.NewReader(body)
 	switch version := r.Uint(); {
-	case t != protocol.FrameReady || r.Err() != nil:
+	case frameType != protocol.FrameReady || r.Err() != nil:
 		return frame.ErrInvalid
 	case version != protocol.Version:
-		return &refusal{err: runner.Unfit(&outcome.Failure{Kind: outcome.Invalid,
+		return &abortError{err: runner.Unfit(&outcome.Failure{Kind: outcome.Invalid,
 			Message: fmt.Sprintf("a later release of farm has built the program (protocol %d; this worker has %d): upgrade the workers", version, protocol.Version)})}
 	}
 	// The frame lists the features of the program's runtime. Programs of earlier releases send
@@ -211,10 +241,10 @@ func (c *exchange) awaitReady() error {
 	c.canKeep = len(r.Rest()) > 0 && r.Bool()
 	c.knowsDirectMessages = len(r.Rest()) > 0 && r.Bool()
 	c.knowsArea = len(r.Rest()) > 0 && r.Bool()
-	if !renewsTemp && c.request.Call != "" { // an empty Call runs the function main
+	if !renewsTemp && !c.runsMain() {
 		emptied, err := expectsEmptiedTemp(c.process.executable.Path)
 		if err != nil {
-			return &refusal{err: err}
+			return &abortError{err: err}
 		}
 		if emptied {
 			c.folder.EmptyTemp()
@@ -226,14 +256,14 @@ func (c *exchange) awaitReady() error {
 	return nil
 }
 
-// handle handles a frame that precedes the response.
-func (c *exchange) handle(t byte, body []byte) error {
+// handleFrame handles a frame that precedes the response.
+func (c *exchange) handleFrame(frameType byte, body []byte) error {
 	if c.attempt.IsRead() {
-		if refused, err := c.refuseWrite(t, body); refused {
+		if refused, err := c.refuseWrite(frameType, body); refused {
 			return err
 		}
 	}
-	switch t {
+	switch frameType {
 	case protocol.FrameProgress:
 		return c.attempt.SendProgress(body)
 	case protocol.FrameNextInput:
@@ -254,38 +284,45 @@ func (c *exchange) handle(t byte, body []byte) error {
 		}
 		return c.link.Reply(protocol.FrameReply, []byte(id), nil)
 	case protocol.FrameClean:
-		if !c.files.mu.TryLock() { // the process has not waited for the reply to its checkpoint
-			return frame.ErrInvalid
-		}
-		defer c.files.mu.Unlock()
-		if f := c.countLostFiles(); f != nil {
-			return &refusal{failure: f}
-		}
-		err := c.attempt.CheckFolder(c.folder, nil)
-		if err == nil {
-			err = c.attempt.PrepareAgain(c.ctx, c.cfg.Dir, c.ownFolder(), c.contents())
-		}
-		c.watch()
-		if err != nil {
-			return &refusal{err: err}
-		}
-		c.link.NextInput()
-		return c.link.Reply(protocol.FrameReply, nil, nil)
+		return c.cleanFolder()
 	}
-	return c.handleMethod(t, body)
+	return c.handleMethodFrame(frameType, body)
+}
+
+// cleanFolder answers protocol.FrameClean. It prepares the folder again for the next input.
+func (c *exchange) cleanFolder() error {
+	if !c.files.mu.TryLock() { // the process has not waited for the reply to its checkpoint
+		return frame.ErrInvalid
+	}
+	defer c.files.mu.Unlock()
+	if failure := c.countLostFiles(); failure != nil {
+		return &abortError{failure: failure}
+	}
+	err := c.attempt.CheckFolder(c.folder, nil)
+	if err == nil {
+		err = c.attempt.PrepareAgain(c.ctx, c.cfg.Dir, c.unwatchFolder(), c.folderContents())
+	}
+	c.watchFolder()
+	if err != nil {
+		return &abortError{err: err}
+	}
+	c.link.NextInput()
+	return c.link.Reply(protocol.FrameReply, nil, nil)
 }
 
 // takeResponse checks a response, and adds its results to the attempt.
-func (c *exchange) takeResponse(body []byte) (spent bool, err error) {
-	waiting := len(c.request.Inputs)
-	resp, err := protocol.ReadResponse(body, max(waiting, 1))
+func (c *exchange) takeResponse(body []byte) (mustEnd bool, err error) {
+	requested := len(c.request.Inputs)
+	resp, err := protocol.ReadResponse(body, max(requested, 1))
 	switch {
 	case err != nil:
 		return true, err
-	// An empty Call runs the function main, which can only refuse, and has no other response.
-	case resp.Refusal != "" && (c.request.Call == "" || resp.Number == c.requests):
-		return true, &refusal{failure: &outcome.Failure{Kind: outcome.Compile, Message: resp.Refusal, Advice: c.oldCodeAdvice(), Permanent: true}}
-	case c.request.Call == "", resp.Number != c.requests, len(resp.Results) < waiting && !c.mayEndEarly(resp), len(resp.Type) > maxTypeBytes, !utf8.ValidString(resp.Type):
+	// The function main can only refuse, and has no other response.
+	case resp.Refusal != "" && (c.runsMain() || resp.Number == c.requests):
+		return true, &abortError{failure: &outcome.Failure{Kind: outcome.Compile, Message: resp.Refusal, Advice: c.oldCodeAdvice(), Permanent: true}}
+	case c.runsMain(), resp.Number != c.requests,
+		len(resp.Results) < requested && !c.mayEndEarly(resp),
+		len(resp.Type) > maxTypeBytes, !utf8.ValidString(resp.Type):
 		return true, frame.ErrInvalid
 	}
 	if c.method != nil {
@@ -295,74 +332,86 @@ func (c *exchange) takeResponse(body []byte) (spent bool, err error) {
 	}
 	mayEncode := c.request.ForFold || c.method != nil
 	c.meter.Allocated(min(max(resp.Allocated, 0), resources.MaxMemory))
-	for _, r := range resp.Results {
-		switch {
-		case r.Error != "":
-			c.results.AddError(text.Valid(r.Error))
+	for _, result := range resp.Results {
+		if result.Error != "" {
+			c.results.AddError(text.Valid(result.Error))
 			continue
-		case len(r.JSON) > protocol.MaxResult, len(r.Encoded) > protocol.MaxResult, r.Encoded != nil && !mayEncode,
-			r.Missing == "" && (!plainjson.Valid(r.JSON) || !utf8.Valid(r.JSON)):
+		}
+		if !isValidResult(result, mayEncode) {
 			return true, frame.ErrInvalid
 		}
-		c.results.Add(r.JSON, r.Encoded, text.Valid(r.Missing))
-		c.resultBytes += len(r.JSON) + len(r.Encoded)
+		c.results.Add(result.JSON, result.Encoded, text.Valid(result.Missing))
+		c.resultBytes += len(result.JSON) + len(result.Encoded)
 	}
 	if c.resultBytes > outcome.MaxLargeResults {
-		return true, &refusal{failure: outcome.TooManyResults(c.resultBytes, outcome.MaxLargeResults)}
+		return true, &abortError{failure: outcome.TooManyResults(c.resultBytes, outcome.MaxLargeResults)}
 	}
-	c.results.Type, c.tidy = resp.Type, resp.Tidy && c.request.Folder != protocol.FolderForOneCall
-	c.lingering, c.ignoresStops = resp.Lingering, resp.IgnoresStops
-	if len(resp.Results) < waiting {
+	c.results.Type = resp.Type
+	c.folderUnchanged = resp.Tidy && c.request.Folder != protocol.FolderForOneCall
+	c.hasGoroutines, c.ignoresStops = resp.Lingering, resp.IgnoresStops
+	if len(resp.Results) < requested {
 		c.subtasks.dropFrom(len(c.results.JSON))
 	}
-	c.request.Inputs, c.request.Skipped = c.request.Inputs[min(len(resp.Results), waiting):], len(c.results.JSON)
+	// The request keeps the inputs without a result, for the next process.
+	c.request.Inputs = c.request.Inputs[min(len(resp.Results), requested):]
+	c.request.Skipped = len(c.results.JSON)
 	return resp.Spent, nil
 }
 
-// ending returns the failure or the worker's error for the result of converse.
-func (c *exchange) ending(err error) (*outcome.Failure, error) {
+// isValidResult reports whether the result of a successful call keeps to the protocol.
+func isValidResult(r protocol.Result, mayEncode bool) bool {
+	tooLarge := len(r.JSON) > protocol.MaxResult || len(r.Encoded) > protocol.MaxResult
+	if tooLarge || (r.Encoded != nil && !mayEncode) {
+		return false
+	}
+	return r.Missing != "" || (plainjson.Valid(r.JSON) && utf8.Valid(r.JSON))
+}
+
+// interpretEnd turns the error of roundTrip into a failure of the task or an error of the worker.
+// After an error of the link or the protocol, it kills the process, and finds the cause in its
+// death. Both results are nil after a success, which for the function main is exit status 0.
+func (c *exchange) interpretEnd(err error) (*outcome.Failure, error) {
 	if err == nil || headroom.IsRefusal(err) {
 		return nil, err
 	}
-	if r, ok := errors.AsType[*refusal](err); ok {
-		return r.failure, r.err
+	if abort, ok := errors.AsType[*abortError](err); ok {
+		return abort.failure, abort.err
 	}
-	isMain := c.request.Call == ""
-	broken := errors.Is(err, frame.ErrInvalid) || errors.Is(err, wire.ErrCorrupt)
-	if !broken && !errors.Is(err, os.ErrDeadlineExceeded) { // the process has closed a pipe, usually by its end
-		patience := subprocess.DeathTimeout
-		if isMain && c.ready {
-			patience = time.Until(c.link.Deadline())
+	isMain := c.runsMain()
+	brokeProtocol := errors.Is(err, frame.ErrInvalid) || errors.Is(err, wire.ErrCorrupt)
+	timedOut := errors.Is(err, os.ErrDeadlineExceeded)
+	if !brokeProtocol && !timedOut { // the process has closed a pipe, usually by its end
+		wait := subprocess.DeathTimeout
+		if isMain && c.ready { // main may close its pipes, and run on until its timeout
+			wait = time.Until(c.link.Deadline())
 		}
 		select {
 		case <-c.child.Done():
 		case <-c.ctx.Done():
-		case <-time.After(patience):
-			broken = !isMain
-			if isMain {
-				err = os.ErrDeadlineExceeded
-			}
+		case <-time.After(wait):
+			timedOut = isMain
+			brokeProtocol = !isMain
 		}
 	}
-	if c.hasContext && errors.Is(err, os.ErrDeadlineExceeded) {
-		c.link.HangUp(contextGrace)
+	if c.hasContext && timedOut {
+		c.link.HangUp(contextGrace) // this ends the context of the call
 	}
 	c.kill()
-	c.death.BrokeProtocol = broken
+	c.death.BrokeProtocol = brokeProtocol
 	switch {
 	case c.ctx.Err() != nil:
 		return outcome.Stopped(), nil //nolint:nilerr // a stop is an outcome
-	case errors.Is(err, os.ErrDeadlineExceeded) && !c.ready:
+	case timedOut && !c.ready:
 		return &outcome.Failure{Kind: outcome.Timeout, Message: fmt.Sprintf("the init functions of the program have not ended after %v", max(c.timeout, c.cfg.Limits.StartTimeout))}, nil
-	case errors.Is(err, os.ErrDeadlineExceeded):
+	case timedOut:
 		return outcome.TimedOut(c.timeout), nil
-	case isMain && !broken && c.death.Status.Exited() && c.death.Status.ExitStatus() == 0:
+	case isMain && !brokeProtocol && c.death.Status.Exited() && c.death.Status.ExitStatus() == 0:
 		c.request.Inputs = nil
 		return nil, nil
 	// A process from the pool has broken the protocol.
-	case c.requests > 1 && (broken || c.death.Status.ExitStatus() == subprocess.ExitProtocol):
-		return nil, errStale
+	case c.requests > 1 && (brokeProtocol || c.death.Status.ExitStatus() == subprocess.ExitProtocol):
+		return nil, errRetryInNewProcess
 	}
-	c.killed = c.death.Killed() && c.child.Wait().Exceeded == nil && c.exceeded.Load() == nil
-	return c.cause(c.process), nil
+	c.killedFromOutside = c.death.Killed() && c.child.Wait().Exceeded == nil && c.folderError.Load() == nil
+	return c.deathFailure(c.process), nil
 }

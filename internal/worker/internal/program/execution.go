@@ -21,7 +21,11 @@ import (
 	"farm/internal/worker/internal/workdir"
 )
 
-// execution is one attempt. Its goroutine owns all fields that the agent's lock does not guard.
+// execution is one attempt. Start takes a process from the pool if one fits, and calls run in a
+// goroutine. There, callAll gives the inputs to that process or to new ones, one exchange at a
+// time. Finally run reports the outcome, and returns the process to the pool.
+//
+// That goroutine owns all fields that the agent's lock does not guard.
 type execution struct {
 	*Executor
 	attempt runner.Attempt
@@ -29,7 +33,7 @@ type execution struct {
 	cancel  context.CancelFunc
 
 	attached *api.Attachments // of the task and its job
-	identity identity
+	key      processKey
 	grants   sandbox.Grants
 	timeout  time.Duration
 	memory   int64
@@ -48,42 +52,26 @@ type execution struct {
 	// it.
 	process      *process // nil unless the attempt has one that has started
 	interruption subprocess.Interruption
-	use          slotUse // its share of the slots of a deployment
+	slot         slotUse // its share of the slots of a deployment
 }
 
 // Start implements agent.Execution.
 func (x *execution) Start(a *attempts.Attempt) {
 	x.Begin(&x.attempt, a, x)
-	in, work, grant := a.Assign, a.Work, x.attempt.Grant
-	own, job := in.GetAttached(), a.JobSpec.GetAttached()
 	x.attempt.Usage = &api.Usage{}
 	x.ctx, x.cancel = context.WithCancel(context.Background())
-	x.attached = &api.Attachments{Program: own.GetProgram(), Shared: x.attempt.SharedFiles(), Input: own.GetInput()}
-	if len(x.attached.Program) == 0 {
-		x.attached.Program = job.GetProgram()
-	}
-	x.identity = identity{cpus: int(grant.CPUs), memory: grant.Memory}
-	x.identity.code = code{token: in.By, executable: string(x.executable().GetHashes()), shared: string(x.attached.Shared.GetHashes()) + commonJobs(in),
-		grants: strings.Join(in.Grants, "\n")}
-	x.timeout, x.memory = x.attempt.Timeout(x.cfg.Limits.Timeout), x.memoryOf(x.identity)
-	x.request = protocol.Request{Task: a.Task, Job: in.Job, Args: work.Args, CPUs: int(grant.CPUs), Memory: grant.Memory, Units: grant.Units,
-		Attempt: x.attempt.NumberForCode(),
-		Call:    cmp.Or(work.Call, a.JobSpec.GetCall()), Inputs: work.Inputs, ForFold: a.JobSpec.GetFoldCall() != "", Strict: a.JobSpec.GetStrict()}
-	if at := taskopts.ScheduledFor(a.Task, in.RunAt); !at.IsZero() {
-		x.request.ScheduledFor = at.UnixNano()
-	}
-	x.identity.facts, x.identity.spec = factsOf(&x.request), a.JobSpec
+	x.readAssignment(a)
 	if a.Namespace != nil {
 		x.beginMethod(a.Namespace)
 	}
 	switch {
 	case a.StatefulProcess() != nil:
 		x.attach(x.takeStatefulProcess())
-	case x.identity.deployment != "":
+	case x.key.deployment != "":
 		x.attach(x.takeDeployed())
-	case x.request.Call != "": // the function main always gets a new process
-		x.attach(x.takeIdle(x.identity))
-		x.wasDisplaced = x.process == nil && x.contexts.warns(x.identity.namespace)
+	case !x.runsMain(): // the function main always gets a new process
+		x.attach(x.takeIdle(x.key))
+		x.wasDisplaced = x.process == nil && x.contexts.shouldWarn(x.key.namespace)
 	}
 	if x.method != nil {
 		x.planKeeping()
@@ -93,14 +81,48 @@ func (x *execution) Start(a *attempts.Attempt) {
 	x.Go(x.run)
 }
 
+// readAssignment sets the attachments, the request, the key of the process and the limits.
+func (x *execution) readAssignment(a *attempts.Attempt) {
+	assign, work, grant := a.Assign, a.Work, x.attempt.Grant
+	attached := assign.GetAttached()
+	x.attached = &api.Attachments{Program: attached.GetProgram(), Shared: x.attempt.SharedFiles(), Input: attached.GetInput()}
+	if len(x.attached.Program) == 0 {
+		x.attached.Program = a.JobSpec.GetAttached().GetProgram()
+	}
+	x.request = protocol.Request{
+		Task: a.Task, Job: assign.Job, Attempt: x.attempt.NumberForCode(),
+		Call: cmp.Or(work.Call, a.JobSpec.GetCall()), Args: work.Args, Inputs: work.Inputs,
+		CPUs: int(grant.CPUs), Memory: grant.Memory, Units: grant.Units,
+		ForFold: a.JobSpec.GetFoldCall() != "", Strict: a.JobSpec.GetStrict(),
+	}
+	if at := taskopts.ScheduledFor(a.Task, assign.RunAt); !at.IsZero() {
+		x.request.ScheduledFor = at.UnixNano()
+	}
+	x.key = processKey{cpus: int(grant.CPUs), memory: grant.Memory, taskFacts: factsOf(&x.request), spec: a.JobSpec}
+	x.key.codeKey = codeKey{
+		token:      assign.By,
+		executable: string(x.executable().GetHashes()),
+		shared:     string(x.attached.Shared.GetHashes()) + commonJobs(assign),
+		grants:     strings.Join(assign.Grants, "\n"),
+	}
+	x.timeout = x.attempt.Timeout(x.cfg.Limits.Timeout)
+	x.memory = x.memoryOf(x.key)
+}
+
+// runsMain reports whether the task runs the program's function main, instead of a call.
+func (x *execution) runsMain() bool { return x.request.Call == "" }
+
 // memoryOf returns the memory of each task in a process.
-func (e *Executor) memoryOf(id identity) int64 { return cmp.Or(id.memory, e.cfg.Limits.MemoryBytes) }
+func (e *Executor) memoryOf(key processKey) int64 {
+	return cmp.Or(key.memory, e.cfg.Limits.MemoryBytes)
+}
 
 // attach makes p the process of the attempt, unless it is nil. The caller must hold the lock.
 func (x *execution) attach(p *process) {
 	if p != nil {
-		x.process, p.isIdle = p, false
-		x.openEntry(p)
+		x.process = p
+		p.isIdle = false
+		x.claimBudgetEntry(p)
 		x.attempt.Watch(p, p.output, p.cpu)
 	}
 }
@@ -110,7 +132,7 @@ func (x *execution) detach() *process {
 	p := x.process
 	if p != nil {
 		x.process = nil
-		p.entry.Release(p.meter.IdlePrivate())
+		p.budgetEntry.Release(p.meter.IdlePrivate())
 		x.attempt.Unwatch(p.cpu)
 	}
 	return p
@@ -152,21 +174,24 @@ func (x *execution) run() {
 	defer x.cancel()
 	var report attempts.Report
 	var err error
-	if x.method == nil || !x.method.encodes {
+	if x.method != nil && x.method.encodes {
+		if err = x.encodeWorkingCopy(); err == nil {
+			return // encodeWorkingCopy has ended the attempt
+		}
+	} else {
 		report, err = x.callAndReport()
-	} else if err = x.encodeWorkingCopy(); err == nil { // encodeWorkingCopy has ended the attempt
-		return
 	}
 	if err != nil {
 		x.dropProcess()
 		report = x.attempt.ReportError(x.ctx, err, x.failureOf(err))
 	}
-	if p := x.process; p != nil && (x.misleads(report) || !p.prepareForPool()) {
+	if p := x.process; p != nil && (x.hasUncommittedChanges(report) || !p.prepareForPool()) {
 		x.dropProcess()
 	}
 	x.Agent.Lock()
 	defer x.Agent.Unlock()
-	p, applied := x.detach(), x.attempt.State == attempts.Running
+	p := x.detach()
+	applied := x.attempt.State == attempts.Running // otherwise the agent discards the report
 	x.leaveSlot()
 	x.attempt.End(report)
 	if p != nil {
@@ -177,32 +202,32 @@ func (x *execution) run() {
 
 // callAndReport runs the task, and returns its report or an error of the worker's own steps.
 func (x *execution) callAndReport() (attempts.Report, error) {
-	f, err := x.callAll()
-	if err = x.asLoss(f, err); err != nil {
+	failure, err := x.callAll()
+	if err = x.checkLoss(failure, err); err != nil {
 		return attempts.Report{}, err
 	}
-	return x.report(f)
+	return x.buildReport(failure)
 }
 
 // keepProcess puts the process of an ended attempt into the pool. applied reports whether the
 // namespace has taken the report. The caller must hold the lock.
 func (x *execution) keepProcess(p *process, applied bool) {
 	if !x.joinWorkingCopy(p, applied) {
-		x.end(p)
+		x.endProcess(p)
 		return
 	}
 	if x.attempt.IsRead() {
-		x.settleRead(p.receiver)
-		x.share(p)
+		x.recordRead(p.receiver)
+		x.decideSharing(p)
 	} else if x.method != nil {
-		p.receiver.settle(x.method, x.attempt.Namespace, applied)
-		p.keeps = x.method.kept
-		x.share(p)
+		p.receiver.recordCall(x.method, x.attempt.Namespace, applied)
+		p.isStateful = x.method.kept
+		x.decideSharing(p)
 	}
-	p.inOwnSlot = x.attempt.Pooled
+	p.inDeploymentSlot = x.attempt.Pooled
 	p.link.Reset()
 	x.putIdle(p)
-	if p.receiver != nil && x.method.removes {
+	if p.receiver != nil && x.method.removes { // the only namespace of the process is gone
 		x.dropIdle(func(idle *process) bool { return idle == p })
 	}
 }
@@ -219,17 +244,8 @@ func (x *execution) failureOf(err error) *outcome.Failure {
 // callAll runs the task in as many processes as its inputs need. It returns the reason why the task
 // as a whole has failed, or an error of the worker's own steps. The last process stays in
 // x.process, also if it is dead.
-func (x *execution) callAll() (f *outcome.Failure, err error) {
-	if x.executable() == nil {
-		return nil, runner.Unfit(&outcome.Failure{Kind: outcome.Invalid, Message: "the program is not built for linux/" + runtime.GOARCH + ": build it for the architectures of the workers", Permanent: true})
-	}
-	if err := x.cfg.Plain.Admit(x.attempt.Assign); err != nil {
-		return nil, err
-	}
-	if x.grants, err = x.cfg.Grants.Select(x.attempt.Assign.Grants); err != nil {
-		return nil, runner.Lasting(err)
-	}
-	if err := x.CheckGranted(x.attempt.Assign, x.grants, x.cfg.Plain); err != nil {
+func (x *execution) callAll() (failure *outcome.Failure, err error) {
+	if err := x.admit(); err != nil {
 		return nil, err
 	}
 	if x.request.After, err = x.dependencies(); err != nil {
@@ -246,34 +262,21 @@ func (x *execution) callAll() (f *outcome.Failure, err error) {
 		if x.stage != nil && !x.requestNextProducts() {
 			return nil, nil
 		}
-		if err := x.prepare(); err != nil {
+		if err := x.prepareProcess(); err != nil {
 			return nil, err
 		}
-		began := time.Now()
-		x.attempt.Ran, x.attempt.Witness = true, x.process.witness
-		before := x.process.remains()
-		if f, err = x.useProcess(); err == nil {
-			err = x.checkSignals(f, time.Since(began))
-		}
-		if x.mayBlame(before, f, err) {
-			f, err = nil, errStale
-		}
-		// A tidy process claims that its folders are unchanged.
-		if f != nil || err != nil || !x.process.tidy {
-			err = x.attempt.CheckFolder(x.process.folder, err)
-		}
-		if f == nil && err == nil {
-			f = x.countFiles()
-		}
+		failure, err = x.callProcess()
 		switch {
-		case errors.Is(err, errStale): // start again in a new process, which cannot be stale
-			x.results, x.resultBytes, x.subtasks = outcome.Results{}, 0, subtasks{}
+		case errors.Is(err, errRetryInNewProcess): // forget all results, and begin again
+			x.results = outcome.Results{}
+			x.resultBytes = 0
+			x.subtasks = subtasks{}
 			x.attempt.Lost = workdir.Created{}
 			// The process may have answered before the worker saw that it had exceeded its memory.
 			x.request.Inputs, x.request.Skipped = allInputs, 0
-			x.stage.distrustProcesses()
-		case f != nil || err != nil || !x.hasFurtherInputs() || x.yields():
-			return f, err
+			x.stage.requireNewProcesses()
+		case failure != nil || err != nil || !x.hasFurtherInputs() || x.yields():
+			return failure, err
 		case x.stage.keepsProcess() && x.process.death == nil:
 			continue
 		}
@@ -281,30 +284,68 @@ func (x *execution) callAll() (f *outcome.Failure, err error) {
 	}
 }
 
-// checkSignals is like runner.Attempt.CheckSignals, after an exchange that has ended with f. A
+// admit returns an error if this worker cannot run the task. It also selects the granted folders.
+func (x *execution) admit() (err error) {
+	if x.executable() == nil {
+		return runner.Unfit(&outcome.Failure{Kind: outcome.Invalid, Message: "the program is not built for linux/" + runtime.GOARCH + ": build it for the architectures of the workers", Permanent: true})
+	}
+	if err := x.cfg.Plain.Admit(x.attempt.Assign); err != nil {
+		return err
+	}
+	if x.grants, err = x.cfg.Grants.Select(x.attempt.Assign.Grants); err != nil {
+		return runner.Lasting(err)
+	}
+	return x.CheckGranted(x.attempt.Assign, x.grants, x.cfg.Plain)
+}
+
+// callProcess makes one exchange with the prepared process. The outcome does not count if a signal,
+// the remains of earlier calls, or a cleaner of the disk can have caused it.
+func (x *execution) callProcess() (failure *outcome.Failure, err error) {
+	began := time.Now()
+	x.attempt.Ran = true
+	x.attempt.Witness = x.process.witness
+	remainsBefore := x.process.remains()
+	if failure, err = x.useProcess(); err == nil {
+		err = x.checkSignals(failure, time.Since(began))
+	}
+	if x.mayBlameRemains(remainsBefore, failure, err) {
+		failure, err = nil, errRetryInNewProcess
+	}
+	if failure != nil || err != nil || !x.process.folderUnchanged {
+		err = x.attempt.CheckFolder(x.process.folder, err)
+	}
+	if failure == nil && err == nil {
+		failure = x.countFiles()
+	}
+	return failure, err
+}
+
+// checkSignals is like runner.Attempt.CheckSignals, after an exchange whose failure can be nil. A
 // signal cannot disturb a program that ignores it, as all do unless they ask for it.
-func (x *execution) checkSignals(f *outcome.Failure, ran time.Duration) error {
+func (x *execution) checkSignals(failure *outcome.Failure, ran time.Duration) error {
 	p := x.process
-	if p.killed && x.attempt.InStoreInterval() { // a loss, whoever has sent the signal
+	if p.killedFromOutside && x.attempt.InStoreInterval() { // checkLoss handles it, whoever has sent it
 		return nil
 	}
-	if p.killed {
+	if p.killedFromOutside {
 		return x.attempt.CheckSignals(x.ctx, p.witness, runner.KilledByAnother, ran)
 	}
-	caught := p.child.CaughtEarlier()
+	caught := p.child.CaughtEarlier() // the stop signals for which the program has had a handler
 	if !p.ignoresStops {
 		caught = p.child.Caught()
 	}
-	// first is the signal that has reached the witness, an idle process that only a signal to all
-	// processes reaches.
-	switch first := p.witness.Signal(); {
+	// witnessed is the signal that has reached the witness, an idle process that only a signal to
+	// all processes reaches.
+	switch witnessed := p.witness.Signal(); {
 	case caught == 0, x.ctx.Err() != nil:
 		return nil //nolint:nilerr // a stop keeps its outcome
-	case first != 0 && !caught.Has(first): // the dead witness shows no further signal, but SIGTERM and SIGINT stop the worker
+	case witnessed != 0 && !caught.Has(witnessed):
+		// The witness has died of a signal that the program ignores, and can show no further one.
+		// But SIGTERM and SIGINT also stop the worker, so that stop decides.
 		return x.attempt.CheckSignals(x.ctx, runner.NoWitness{}, runner.KilledByAnother, ran)
-	case f == nil && len(x.results.Failed) == 0:
+	case failure == nil && len(x.results.Failed) == 0:
 		return x.attempt.CheckSignals(x.ctx, p.witness, runner.Succeeded, ran)
-	case f != nil && f.Kind == outcome.Timeout && !p.witness.Signalled():
+	case failure != nil && failure.Kind == outcome.Timeout && !p.witness.Signalled():
 		return nil
 	}
 	return x.attempt.CheckSignals(x.ctx, p.witness, runner.Failed, ran)
@@ -312,10 +353,10 @@ func (x *execution) checkSignals(f *outcome.Failure, ran time.Duration) error {
 
 // countFiles counts the files that a successful exchange has left in the private folder and in
 // HOME. It returns a failure if a batch would lose files that it must keep.
-func (x *execution) countFiles() (f *outcome.Failure) {
+func (x *execution) countFiles() (failure *outcome.Failure) {
 	p := x.process
-	if !p.tidy {
-		f = x.countLostFiles()
+	if !p.folderUnchanged {
+		failure = x.countLostFiles()
 	}
 	// A process that delivers direct messages looks at HOME itself, and ends after a call that adds
 	// an entry.
@@ -323,7 +364,7 @@ func (x *execution) countFiles() (f *outcome.Failure) {
 	if !isHomeWatched {
 		p.folder.CountHome(x.ctx, &x.attempt.Lost)
 	}
-	return f
+	return failure
 }
 
 // countLostFiles counts the files of the last call, unless the task keeps them. It ends the watch
@@ -332,11 +373,11 @@ func (x *execution) countLostFiles() *outcome.Failure {
 	if !x.attempt.DiscardsFiles() {
 		return nil
 	}
-	return x.attempt.CountLost(x.ctx, x.process.ownFolder())
+	return x.attempt.CountLost(x.ctx, x.process.unwatchFolder())
 }
 
-// contents returns the files and links of the private folder.
-func (x *execution) contents() workdir.Contents {
+// folderContents returns the files and links of the private folder.
+func (x *execution) folderContents() workdir.Contents {
 	c := workdir.Contents{Shared: x.attached.Shared, Input: x.attached.Input, Links: x.grants.Links(), Attributes: x.attempt.Work.FileAttributes}
 	if x.stage != nil {
 		c.Inherited, c.Common = x.stage.inherited, x.stage.CommonFiles
@@ -344,8 +385,9 @@ func (x *execution) contents() workdir.Contents {
 	return c
 }
 
-// prepare gives the attempt a process with a prepared folder.
-func (x *execution) prepare() (err error) {
+// prepareProcess gives the attempt a process with a prepared folder. It keeps the process from the
+// pool if that is still suitable, and otherwise starts a new one.
+func (x *execution) prepareProcess() error {
 	expectsFiles := x.attempt.Work.KeepFiles && !x.attempt.IsDirectMessage() // few direct messages create any
 	inheritsFiles := x.stage != nil && len(x.stage.inherited) > 0
 	forOneCall := x.attached.Input != nil || expectsFiles || inheritsFiles
@@ -354,24 +396,30 @@ func (x *execution) prepare() (err error) {
 		x.request.Folder = protocol.FolderForOneCall
 	}
 	switch p := x.process; {
-	case p == nil: // a new process is started below
-	case !p.usable(), !p.child.HasGrants(), !x.fitsNamespace(p):
-		x.dropProcess()
-	case p.tidy && !forOneCall:
+	case p == nil, !p.usable(), !p.child.HasGrants(), !x.fitsNamespace(p):
+		return x.replaceProcess()
+	case p.folderUnchanged && !forOneCall:
 		x.request.Folder = protocol.FolderUnchanged
 		return nil
 	case p.folder.Verify() != nil:
-		x.dropProcess()
+		return x.replaceProcess()
 	default:
-		return x.attempt.PrepareAgain(x.ctx, x.cfg.Dir, p.ownFolder(), x.contents())
+		return x.attempt.PrepareAgain(x.ctx, x.cfg.Dir, p.unwatchFolder(), x.folderContents())
 	}
+}
+
+// replaceProcess ends the process of the attempt, if it has one, and starts a new process in a
+// prepared folder.
+func (x *execution) replaceProcess() (err error) {
+	x.dropProcess()
 	if x.method != nil && x.method.hasStatefulProcess {
 		return runner.WorkingCopyLost(runner.StatefulProcessEnded)
 	}
-	p := &process{identity: x.identity}
+	p := &process{key: x.key}
 	if x.method != nil {
 		x.attempt.Unload(warning.SlowNewProcess)
-		p.namespaceOverhead, p.widestOverhead, p.receiver = x.leastOverhead(), x.leastOverhead(), x.newReceiver()
+		p.namespaceOverhead, p.peakOverhead = x.leastOverhead(), x.leastOverhead()
+		p.receiver = x.newReceiver()
 	}
 	defer func() {
 		if err != nil {
@@ -385,17 +433,17 @@ func (x *execution) prepare() (err error) {
 	if err != nil {
 		return err
 	}
-	if p.folder, err = x.attempt.TakeFolder(x.ctx, x.cfg.Dir, x.contents()); err != nil {
+	if p.folder, err = x.attempt.TakeFolder(x.ctx, x.cfg.Dir, x.folderContents()); err != nil {
 		return err
 	}
 	p.folder.KeepTemp()
-	if err = x.start(p); err != nil {
-		return x.attempt.CheckFolder(p.folder, x.explain(err, p))
+	if err = x.startChild(p); err != nil {
+		return x.attempt.CheckFolder(p.folder, x.explainStartError(err, p))
 	}
 	x.Agent.Lock()
 	defer x.Agent.Unlock()
 	x.attach(p)
-	p.link.Interrupt(x.interruption)
+	p.link.Interrupt(x.interruption) // an interruption can have arrived during the start
 	return nil
 }
 
@@ -407,8 +455,8 @@ func (x *execution) dropProcess() {
 	}
 	x.Agent.Lock()
 	x.detach()
-	x.objects.evict(p, 0)
-	p.entry.Close()
+	x.objects.evictAll(p)
+	p.budgetEntry.Close()
 	x.Agent.Unlock()
 	p.close()
 }
@@ -416,33 +464,31 @@ func (x *execution) dropProcess() {
 // useProcess makes one exchange with the process, and adds its output and its usage to the attempt.
 // It kills a process that must not be used again.
 func (x *execution) useProcess() (*outcome.Failure, error) {
-	a, p := &x.attempt, x.process
-	p.output.Resume(subprocess.OutputOf(x.Agent, a.Attempt), a.Stdout, a.Stderr)
+	attempt, p := &x.attempt, x.process
+	p.output.Resume(subprocess.OutputOf(x.Agent, attempt.Attempt), attempt.Stdout, attempt.Stderr)
 	p.meter.Begin()
-	before := p.remains()
-	p.entry.Begin(p.link.IsInterrupted)
-	f, spent, err := x.exchange(p)
-	if refusal := p.entry.Refusal(); refusal != nil {
-		f, err, p.killed = nil, refusal, false
+	remainsBefore := p.remains()
+	p.budgetEntry.Begin(p.link.IsInterrupted)
+	failure, mustEnd, err := x.exchange(p)
+	if refusal := p.budgetEntry.Refusal(); refusal != nil { // the memory budget has ended the call
+		failure, err = nil, refusal
+		p.killedFromOutside = false
 	}
-	if f != nil || err != nil {
+	if failure != nil || err != nil {
 		p.kill()
 	}
-	used := p.meter.Measure(p.death, p.cpu, 0, x.sizeLimit(p.widestOverhead))
-	p.cpu += time.Duration(used.Cpu)
-	x.recordCost(time.Duration(used.Cpu))
-	a.Usage.Cpu, a.Usage.PeakMemory = a.Usage.Cpu+used.Cpu, max(a.Usage.PeakMemory, used.PeakMemory)
+	x.recordUsage()
 	// The sandbox misses a short peak. A peak that the heap cannot explain consists of mapped
 	// files.
-	if f == nil && err == nil && p.meter.Exceeded() && p.meter.AllocatedBytes() > x.memory {
-		f = outcome.OutOfMemory(x.memory)
+	if failure == nil && err == nil && p.meter.Exceeded() && p.meter.AllocatedBytes() > x.memory {
+		failure = outcome.OutOfMemory(x.memory)
 	}
-	unsuited := p.death == nil && !p.meter.Suits(x.identity.memory, 0)
-	p.grown = unsuited || p.meter.Resident()-p.meter.Fresh.Resident > x.cfg.Limits.RecycleBytes
-	if spent || f != nil || !x.mayLast(p) {
+	hasTooMuchMapped := p.death == nil && !p.meter.Suits(x.key.memory, 0)
+	p.hasGrown = hasTooMuchMapped || p.meter.Resident()-p.meter.Fresh.Resident > x.cfg.Limits.RecycleBytes
+	if mustEnd || failure != nil || !x.mayReuse(p) {
 		p.kill()
 	}
-	if before.goroutines {
+	if remainsBefore.goroutines {
 		p.output.Annotate(foreignOutput)
 	}
 	for _, notice := range x.methodNotices() {
@@ -451,13 +497,24 @@ func (x *execution) useProcess() (*outcome.Failure, error) {
 	if x.wasDisplaced {
 		p.output.Append(x.crowdedWarning())
 	}
-	a.Stdout, a.Stderr = p.output.End(false)
-	// The reason for log.Fatal in a function is in standard error, which a job does not show. Its
-	// end is unknown after a cut.
-	if f != nil && f.Kind == outcome.Exit && x.request.Call != "" && a.Stderr.Total == int64(len(a.Stderr.Kept)) {
-		var last subprocess.Tail
-		last.Add(a.Stderr.Kept)
-		f.Message += last.Text()
+	attempt.Stdout, attempt.Stderr = p.output.End(false)
+	// The reason for log.Fatal in a function is in standard error, which a job does not show. So
+	// the failure quotes the end of standard error, unless that end was cut off.
+	callHasExited := failure != nil && failure.Kind == outcome.Exit && !x.runsMain()
+	if callHasExited && attempt.Stderr.Total == int64(len(attempt.Stderr.Kept)) {
+		var tail subprocess.Tail
+		tail.Add(attempt.Stderr.Kept)
+		failure.Message += tail.Text()
 	}
-	return f, err
+	return failure, err
+}
+
+// recordUsage adds the processor time and the peak memory of the last exchange to the attempt.
+func (x *execution) recordUsage() {
+	p, total := x.process, x.attempt.Usage
+	used := p.meter.Measure(p.death, p.cpu, 0, x.sizeLimit(p.peakOverhead))
+	p.cpu += time.Duration(used.Cpu)
+	x.recordCost(time.Duration(used.Cpu))
+	total.Cpu += used.Cpu
+	total.PeakMemory = max(total.PeakMemory, used.PeakMemory)
 }

@@ -35,7 +35,7 @@ type Limits struct {
 	StackBytes    int           // of one goroutine, unless the memory of the task permits more
 	RecycleBytes  int64         // a process that has grown by more is not used again
 	OverheadBytes int64         // greatest memory for the namespace of a process
-	CacheBytes    int64         // of the agent's namespaces; the objects in shared processes get a part of it once more
+	CacheBytes    int64         // of the agent's namespaces; also sets the separate limit of the objects in shared processes
 	ValueBytes    int           // of one variable
 	DeltaBytes    int64         // that one call can change in its namespace
 	Timeout       time.Duration // for a task without its own
@@ -45,25 +45,25 @@ type Limits struct {
 // Executor is the agent's executor for programs. It is an agent.Service.
 type Executor struct {
 	*runner.Base
-	cfg       Config
-	receivers int        // further places in idle, for processes with a namespace
-	idle      []*process // the one that has waited longest comes first; the agent's lock guards it
-	objects   objects    // the agent's lock guards them
-	bindings  bindings
-	contexts  contexts // the agent's lock guards them
+	cfg            Config
+	receiverPlaces int        // room in idle for processes with a namespace, beyond IdlePerSlot
+	idle           []*process // the one that has waited longest comes first; the agent's lock guards it
+	objects        objects    // the agent's lock guards them
+	bindings       bindingCache
+	contexts       contexts // the agent's lock guards them
 
 	// These fields serve the deployments with slots of their own. The agent's lock guards them.
-	own           map[string]*ownSlots // by the name of their pool
-	probes        probes
-	slotProcesses int // greatest number of their processes
+	deploymentSlots  map[string]*deploymentSlots // by the name of their pool
+	probes           probes
+	maxSlotProcesses int // greatest number of their processes
 }
 
 // New returns an executor. The caller must add it to the agent.
 func New(shared runner.Shared, cfg Config) *Executor {
-	e := &Executor{Base: runner.New(kinds.Program, shared), cfg: cfg, receivers: openfiles.Current().Receivers()}
-	e.contexts.places = contextPlaces()
-	e.own = map[string]*ownSlots{}
-	e.slotProcesses = max(openfiles.Current().SlotProcesses(), cfg.Slots)
+	e := &Executor{Base: runner.New(kinds.Program, shared), cfg: cfg, receiverPlaces: openfiles.Current().Receivers()}
+	e.contexts.extraPlaces = contextPlaces()
+	e.deploymentSlots = map[string]*deploymentSlots{}
+	e.maxSlotProcesses = max(openfiles.Current().SlotProcesses(), cfg.Slots)
 	cfg.Dir.OnFull(e.closeIdle)
 	return e
 }
@@ -75,8 +75,8 @@ func (e *Executor) closeIdle() {
 	idle := e.idle
 	e.idle = nil
 	for _, p := range idle {
-		e.objects.evict(p, 0) // drops all its objects
-		p.entry.Close()
+		e.objects.evictAll(p)
+		p.budgetEntry.Close()
 	}
 	e.Agent.Unlock()
 	for _, p := range idle {
@@ -106,8 +106,8 @@ func (e *Executor) Run(ctx context.Context) {
 	e.Close(func() { e.dropIdle(func(*process) bool { return true }) })
 }
 
-// Tick implements agent.Service. It also ends processes that have waited too long or do not stay
-// idle.
+// Tick implements agent.Service. It also ends processes that have waited too long or keep
+// computing while they wait.
 func (e *Executor) Tick(now time.Time) {
 	e.Base.Tick(now)
 	e.Agent.Lock()

@@ -5,5 +5,5 @@ package program
 func (e *Executor) SetPlaces(receivers, contexts int, memory int64) {
 	e.Agent.Lock()
 	defer e.Agent.Unlock()
-	e.receivers, e.contexts.places, e.cfg.Limits.OverheadBytes = receivers, contexts, memory
+	e.receiverPlaces, e.contexts.extraPlaces, e.cfg.Limits.OverheadBytes = receivers, contexts, memory
 }

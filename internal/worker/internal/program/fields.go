@@ -26,48 +26,53 @@ import (
 
 // This file moves the variables of a receiver between the items of its namespace and its process.
 // The worker reads only the head of each item, which has its metadata, and never decodes a value.
+// A unit is the encoded data of one field, or of several fields that share memory. The item of the
+// first field, the owner, has that data.
 
-// beginningBytes is the size of the part of a variable's item that has its head and its types.
-const beginningBytes = 64 << 10
+// truncatedItemBytes is the size of the part of a variable's item that has its head and its types.
+const truncatedItemBytes = 64 << 10
 
-// heldItems has items by their keys.
-type heldItems = map[string][]byte
+// itemMap has items by their keys.
+type itemMap = map[string][]byte
 
-// largeItems has the large variables, of which heldItems has only the beginning.
+// largeItems has the large variables, of which itemMap has only the beginning.
 type largeItems = map[string]*attempts.LargeItem
 
 // fields has the items of one call.
 type fields struct {
-	items        heldItems // all of the namespace, at the start
+	items        itemMap // all items of the namespace, at the start of the call
 	large        largeItems
-	smallBytes   int64
-	cutting      chunk.Cutting
-	lacking      []string // fields whose items the process does not have yet
-	changed      heldItems
+	smallBytes   int64         // CachedNamespace.SmallBytes at that time
+	cutting      chunk.Cutting // how changed variables are cut into chunks
+	lacking      []string      // fields whose items the process does not have yet
+	changed      itemMap
 	patched      largeItems // the large ones among the changed items
 	changedBytes int64
 }
 
-func keyOf(field string) string { return "v/" + field }
+// variablePrefix begins the key of each variable's item.
+const variablePrefix = "v/"
 
-// beginnings returns the items with shortened variables.
-func (f *fields) beginnings() map[string][]byte {
+func keyOf(field string) string { return variablePrefix + field }
+
+// truncatedItems returns the items with shortened variables.
+func (f *fields) truncatedItems() map[string][]byte {
 	short := maps.Clone(f.items)
 	for key, item := range short {
 		if namespace.IsVariable(key) {
-			short[key] = item[:min(len(item), beginningBytes)]
+			short[key] = item[:min(len(item), truncatedItemBytes)]
 		}
 	}
 	return short
 }
 
-// findLacking compares the items of the fields with those in the process. Items in the same memory
-// need no reading.
+// findLacking sets f.lacking to the fields whose items differ from those that the process has.
 func (f *fields) findLacking(r *receiver) {
 	f.lacking = nil
 	for name := range r.binding.Types {
-		// The process has this item.
-		if key := keyOf(name); bytes.Equal(r.held[key], f.items[key]) && r.heldLarge[key].Equal(f.large[key]) {
+		key := keyOf(name)
+		if bytes.Equal(r.held[key], f.items[key]) && r.heldLarge[key].Equal(f.large[key]) {
+			// Hold the very same slice, so that the next comparison need not read it.
 			r.hold(key, f.items[key], f.large[key])
 		} else {
 			f.lacking = append(f.lacking, name)
@@ -125,7 +130,7 @@ func (f *fields) isConsistent(r *receiver) bool {
 // sendFields answers protocol.FrameLoad with one field, or with all lacking fields if all is set.
 // It first sends the bytes in unsent. Small fields share one write.
 func (c *exchange) sendFields(unsent []byte, all bool) error {
-	for more := true; more; {
+	for {
 		announcement, parts, err := c.nextField()
 		if err != nil {
 			return err
@@ -143,9 +148,10 @@ func (c *exchange) sendFields(unsent []byte, all bool) error {
 			}
 			unsent = unsent[:0]
 		}
-		more = all && announcement != nil
+		if !all || announcement == nil {
+			return c.write(unsent)
+		}
 	}
-	return c.write(unsent)
 }
 
 func (c *exchange) write(parts ...[]byte) error {
@@ -163,13 +169,13 @@ func (c *exchange) write(parts ...[]byte) error {
 // nextField returns the encoded protocol.Field and the unit of a field that the process lacks, and
 // assumes that it gets them. It returns nothing if the process has all fields.
 func (c *exchange) nextField() (announcement []byte, unit [][]byte, err error) {
-	m := c.method
-	if len(m.lacking) == 0 {
+	call := c.method
+	if len(call.lacking) == 0 {
 		return nil, nil, nil
 	}
-	name := m.lacking[0]
+	name := call.lacking[0]
 	key := keyOf(name)
-	item, large := m.items[key], m.large[key]
+	item, large := call.items[key], call.large[key]
 	parts, size := []chunk.Chunk{{Bytes: item}}, len(item)
 	if large != nil {
 		c.recordRunning(false)
@@ -180,13 +186,13 @@ func (c *exchange) nextField() (announcement []byte, unit [][]byte, err error) {
 		parts, size = large.Chunks(), large.Size()
 		// The process cannot ask for memory while it receives, so it gets the greatest overhead
 		// now. It announces the end of its loading.
-		if c.measures {
+		if c.measuresMemory {
 			if err := c.setOverhead(c.maxOverhead()); err != nil {
 				return nil, nil, err
 			}
 		}
 	}
-	m.lacking = m.lacking[1:]
+	call.lacking = call.lacking[1:]
 	c.receiver.hold(key, item, large)
 	for _, part := range parts {
 		unit = append(unit, part.Bytes)
@@ -229,13 +235,13 @@ func (c *exchange) fetchFields(items largeItems) error {
 	stop := func() bool { return c.ctx.Err() != nil }
 	err := c.Agent.FetchItems(c.ctx, c.attempt.Attempt, items, stop)
 	if transfer.IsLost(err) {
-		return &refusal{failure: outcome.FailureOf(outcome.Internal, err, true)}
+		return &abortError{failure: outcome.FailureOf(outcome.Internal, err, true)}
 	}
 	if headroom.IsRefusal(err) {
 		return err
 	}
 	if errors.Is(err, agent.ErrReadAgain) {
-		return &refusal{err: err}
+		return &abortError{err: err}
 	}
 	if err != nil {
 		return os.ErrDeadlineExceeded // as from a link that is interrupted
@@ -244,39 +250,41 @@ func (c *exchange) fetchFields(items largeItems) error {
 	return nil
 }
 
-// patchField returns a patched item and its size. Of a large item it returns only the first chunk.
+// patchField applies a patch to an item, and returns the new item and its size. Of a large item it
+// returns only the first chunk.
 func (c *exchange) patchField(key string, edits changes.Patch) (item []byte, size int, err error) {
-	m := c.method
-	if m.large[key] == nil {
-		if !edits.Fits(len(m.items[key])) {
+	call := c.method
+	if call.large[key] == nil {
+		if !edits.Fits(len(call.items[key])) {
 			return nil, 0, frame.ErrInvalid
 		}
-		item = edits.Apply(m.items[key])
+		item = edits.Apply(call.items[key])
 		return item, len(item), nil
 	}
-	if err := c.fetchFields(largeItems{key: m.large[key]}); err != nil { // the worker may have loaded the namespace again
+	if err := c.fetchFields(largeItems{key: call.large[key]}); err != nil { // the worker may have loaded the namespace again
 		return nil, 0, err
 	}
-	newChunks, newBytes := m.large[key].PatchBytes(edits), int64(edits.NewBytes())
-	if err := cmp.Or(c.entry.Receive(newChunks+newBytes, newBytes), headroom.Check(newChunks)); err != nil {
+	newChunks, newBytes := call.large[key].PatchBytes(edits), int64(edits.NewBytes())
+	if err := cmp.Or(c.budgetEntry.Receive(newChunks+newBytes, newBytes), headroom.Check(newChunks)); err != nil {
 		return nil, 0, err
 	}
-	large := m.large[key].Patch(edits, m.cutting)
+	large := call.large[key].Patch(edits, call.cutting)
 	if large == nil {
 		return nil, 0, frame.ErrInvalid
 	}
-	if m.patched == nil {
-		m.patched = largeItems{}
+	if call.patched == nil {
+		call.patched = largeItems{}
 	}
-	m.patched[key] = large
+	call.patched[key] = large
 	return large.Chunks()[0].Bytes, large.Size(), nil
 }
 
-// takeChange handles protocol.FrameStore.
+// takeChange handles protocol.FrameStore, which has the new data of one unit, or a patch for its
+// old data. It checks the change, and adds the resulting items to the changed ones.
 func (c *exchange) takeChange(body []byte) error {
-	m, r := c.method, c.receiver
+	call, r := c.method, c.receiver
 	change, err := protocol.ReadChange(body)
-	if err != nil || !m.mayChange(r, change.Unit) {
+	if err != nil || !call.mayChange(r, change.Unit) {
 		return frame.ErrInvalid
 	}
 	heads := namespace.UnitHeads(change.Unit, r.binding.Types)
@@ -287,11 +295,11 @@ func (c *exchange) takeChange(body []byte) error {
 	}
 	size := len(item)
 	if len(change.Patch) > 0 {
-		if change.Patch[0].From < 0 || !slices.Equal(m.unitOf(change.Unit[0]), change.Unit) {
+		if change.Patch[0].From < 0 || !slices.Equal(call.unitOf(change.Unit[0]), change.Unit) {
 			return frame.ErrInvalid
 		}
 		// The offsets of a patch count from the end of the head.
-		change.Patch.Shift(len(namespace.VariableHead(m.items[key])))
+		change.Patch.Shift(len(namespace.VariableHead(call.items[key])))
 		if item, size, err = c.patchField(key, change.Patch); err != nil {
 			return err
 		}
@@ -300,16 +308,16 @@ func (c *exchange) takeChange(body []byte) error {
 	if size <= len(heads[0]) || size > len(heads[0])+c.cfg.Limits.ValueBytes {
 		return frame.ErrInvalid
 	}
-	if m.changed == nil {
-		m.changed = heldItems{}
+	if call.changed == nil {
+		call.changed = itemMap{}
 	}
-	m.changed[key] = item
+	call.changed[key] = item
 	for i := 1; i < len(heads); i++ { // the other variables of a unit have only a head
-		m.changed[keyOf(change.Unit[i])] = heads[i]
+		call.changed[keyOf(change.Unit[i])] = heads[i]
 	}
-	m.changedBytes += int64(size)
-	if limit := c.cfg.Limits.DeltaBytes; m.changedBytes > limit {
-		return &refusal{failure: &outcome.Failure{Kind: outcome.Limit, Message: fmt.Sprintf("changes to the namespace: %d bytes is over the limit of %d", m.changedBytes, limit)}}
+	call.changedBytes += int64(size)
+	if limit := c.cfg.Limits.DeltaBytes; call.changedBytes > limit {
+		return &abortError{failure: &outcome.Failure{Kind: outcome.Limit, Message: fmt.Sprintf("changes to the namespace: %d bytes is over the limit of %d", call.changedBytes, limit)}}
 	}
 	return nil
 }
@@ -326,9 +334,9 @@ func (c *exchange) joinItem(head []byte, change protocol.Change, body []byte) (i
 		// Move the data to its place first, because the head can overlap it.
 		copy(item[len(head):], change.Data)
 		copy(item, head)
-		return item, c.entry.Receive(int64(size), 0)
+		return item, c.budgetEntry.Receive(int64(size), 0)
 	}
-	if err := c.entry.Receive(int64(size), int64(size)); err != nil {
+	if err := c.budgetEntry.Receive(int64(size), int64(size)); err != nil {
 		return nil, err
 	}
 	err = headroom.Use(int64(size), func() { item = append(head, change.Data...) })
@@ -338,8 +346,8 @@ func (c *exchange) joinItem(head []byte, change protocol.Change, body []byte) (i
 // mayChange reports whether a unit consists of sorted fields that the call has not changed yet.
 func (f *fields) mayChange(r *receiver, unit []string) bool {
 	for i, name := range unit {
-		_, again := f.changed[keyOf(name)]
-		if again || r.binding.Types[name] == "" || (i > 0 && unit[i-1] >= name) {
+		_, isChanged := f.changed[keyOf(name)]
+		if isChanged || r.binding.Types[name] == "" || (i > 0 && unit[i-1] >= name) {
 			return false
 		}
 	}
@@ -348,13 +356,13 @@ func (f *fields) mayChange(r *receiver, unit []string) bool {
 
 // changes returns the changed fields and their declarations.
 func (f *fields) changes(r *receiver) attempts.ItemDelta {
-	d := attempts.ItemDelta{Put: heldItems{}, Delete: r.binding.Delete, Cutting: f.cutting, Bases: f.large}
-	maps.Copy(d.Put, r.binding.Put)
-	maps.Copy(d.Put, f.changed)
+	delta := attempts.ItemDelta{Put: itemMap{}, Delete: r.binding.Delete, Cutting: f.cutting, Bases: f.large}
+	maps.Copy(delta.Put, r.binding.Put)
+	maps.Copy(delta.Put, f.changed)
 	for key, large := range f.patched {
-		d.PutLarge(key, large)
+		delta.PutLarge(key, large)
 	}
-	return d
+	return delta
 }
 
 // addChanges adds the changed fields and their declarations to a report.
@@ -363,9 +371,10 @@ func (f *fields) addChanges(report *attempts.Report, r *receiver) {
 	f.holdChanges(r, report.Changes)
 }
 
-// holdChanges records that the process has the changed fields. Large ones must be split.
-func (f *fields) holdChanges(r *receiver, d attempts.ItemDelta) {
+// holdChanges records that the process has the changed fields. The delta must already have its
+// large items in chunks, as after ItemDelta.SplitLarge.
+func (f *fields) holdChanges(r *receiver, delta attempts.ItemDelta) {
 	for key := range f.changed {
-		r.hold(key, d.Put[key], d.Large[key])
+		r.hold(key, delta.Put[key], delta.Large[key])
 	}
 }

@@ -30,38 +30,38 @@ type messageBindings struct {
 	misfits []*api.Misfit
 }
 
-func (t *messageBindings) addTo(c *api.Complete) {
-	c.Timers, c.Replies, c.Misfits = t.timers, t.replies, t.misfits
+func (b *messageBindings) addTo(c *api.Complete) {
+	c.Timers, c.Replies, c.Misfits = b.timers, b.replies, b.misfits
 }
 
 // describeBindings tells the program whether its call is a request or a reply.
-func describeBindings(m *protocol.Method, in *api.Assign) {
-	end := in.RepliesTo
-	m.IsRequest = in.IsRequest
+func describeBindings(m *protocol.Method, assign *api.Assign) {
+	end := assign.RepliesTo // how the request has ended; nil unless the call is a reply
+	m.IsRequest = assign.IsRequest
 	m.RepliesTo = protocol.RequestEnd{Request: end.GetRequest(), Error: end.GetError(), Unanswered: end.GetUnanswered()}
 }
 
-// recordEnvelope records the envelope of a subtask that has been accepted.
-func (x *execution) recordEnvelope(m *api.Submit, e protocol.Envelope) error {
+// recordEnvelope records whether an accepted subtask is a misfit, a named timer or a reply.
+func (x *execution) recordEnvelope(message *api.Submit, envelope protocol.Envelope) error {
 	s := &x.subtasks
-	if e.Misfit != "" {
-		s.misfits = append(s.misfits, &api.Misfit{Namespace: m.Namespace, Reason: text.Clip(text.Valid(e.Misfit), maxMisfit)})
+	if envelope.Misfit != "" {
+		s.misfits = append(s.misfits, &api.Misfit{Namespace: message.Namespace, Reason: text.Clip(text.Valid(envelope.Misfit), maxMisfit)})
 	}
 	switch {
-	case e.Timer != "":
-		return x.changeTimer(e.Timer, m.Id)
-	case !e.IsReply:
+	case envelope.Timer != "":
+		return x.changeTimer(envelope.Timer, message.Id)
+	case !envelope.IsReply:
 		return nil
 	}
 	// A reply runs after its request, which must be an earlier subtask of this call.
-	i := slices.IndexFunc(s.list, func(request *api.Submit) bool { return slices.Contains(m.After, request.Id) })
+	i := slices.IndexFunc(s.list, func(request *api.Submit) bool { return slices.Contains(message.After, request.Id) })
 	if i < 0 {
 		return frame.ErrInvalid
 	}
-	for _, task := range []*api.Submit{s.list[i], m} {
+	for _, task := range []*api.Submit{s.list[i], message} {
 		task.Needs = kinds.WithLevel(task.Needs, kinds.RepliesLevel)
 	}
-	s.replies = append(s.replies, m.Id)
+	s.replies = append(s.replies, message.Id)
 	return nil
 }
 
@@ -69,7 +69,7 @@ func (x *execution) recordEnvelope(m *api.Submit, e protocol.Envelope) error {
 func (c *exchange) cancelTimer(body []byte) error {
 	r := wire.NewReader(body)
 	input, name := r.Uint(), r.String()
-	if r.Done() != nil || input != 0 {
+	if r.Done() != nil || input != 0 { // the call of a method has only one input
 		return frame.ErrInvalid
 	}
 	if err := c.changeTimer(name, ""); err != nil {
@@ -81,12 +81,12 @@ func (c *exchange) cancelTimer(body []byte) error {
 // changeTimer gives the name of a timer to a subtask, or to none if the ID is empty.
 func (x *execution) changeTimer(name, id string) error {
 	if err := names.ID.Check("name of a timer", name); err != nil {
-		return &refusal{failure: outcome.FailureOf(outcome.Invalid, err, true)}
+		return &abortError{failure: outcome.FailureOf(outcome.Invalid, err, true)}
 	}
 	s := &x.subtasks
 	if len(s.timers) == namespace.MaxSubmissions {
 		err := fmt.Errorf("the method changes more than %d named timers, which is the limit", namespace.MaxSubmissions)
-		return &refusal{failure: outcome.FailureOf(outcome.Limit, err, true)}
+		return &abortError{failure: outcome.FailureOf(outcome.Limit, err, true)}
 	}
 	s.timers = append(s.timers, &api.TimerChange{Name: name, Task: id})
 	return nil

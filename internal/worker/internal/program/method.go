@@ -28,6 +28,10 @@ import (
 	"farm/internal/worker/internal/subprocess"
 )
 
+// This file has the call of a method, whose steps the package comment lists. To bind a receiver is
+// to find the declarations that its namespace needs for the fields of its struct. The result is a
+// schema.Binding, which has nothing to do with the bindings of replies and timers.
+
 // Namespaces has the steps that methods share with cells.
 type Namespaces interface {
 	// Bind calls namespace.Bind in another process. The description and the result are JSON. It
@@ -49,19 +53,19 @@ const (
 type methodCall struct {
 	fields
 	workingCopyCall
-	declarations uint64                   // hash of the namespace's declarations at the start
-	storedBytes  int64                    // size of the namespace at the start
-	arguments    *api.Manifest            // nil unless they are attached
-	further      []protocol.DirectMessage // messages that may follow in the same exchange
-	binds        int                      // number of FrameBind in the present exchange
-	succeeded    bool                     // the process assumes that its changes count
-	removes      bool                     // the method has succeeded, and removes its namespace
-	votesToStop  bool                     // the method has called farm.VoteToStop
-	answer       string                   // the error that a deployed method has returned for its caller
-	object       uint64                   // the number for a new receiver
-	costly       bool                     // the object is costly to load, as the replaced receiver has shown
-	forbidden    string                   // the first thing that a read has done beyond reading
-	changesField bool                     // the forbidden act is the change of a field
+	declarations   uint64                   // hash of the namespace's declarations at the start
+	storedBytes    int64                    // size of the namespace at the start
+	arguments      *api.Manifest            // nil unless they are attached
+	directMessages []protocol.DirectMessage // messages that may follow in the same exchange
+	binds          int                      // number of FrameBind in the present exchange
+	succeeded      bool                     // the process assumes that its changes count
+	removes        bool                     // the method has succeeded, and removes its namespace
+	votesToStop    bool                     // the method has called farm.VoteToStop
+	callerError    string                   // the error that a deployed method has returned for its caller
+	objectNumber   uint64                   // the number for a new receiver
+	costly         bool                     // the object is costly to load, as the replaced receiver has shown
+	forbidden      string                   // the first thing that a read has done beyond reading
+	changesField   bool                     // the forbidden act is the change of a field
 
 	// runsSince is the time at which the method of a read has begun. It is nil while the process
 	// starts, loads or compares.
@@ -72,10 +76,10 @@ type methodCall struct {
 type receiver struct {
 	namespace *attempts.CachedNamespace // of its last attempt; the agent's lock guards the content
 	binding   schema.Binding
-	held      heldItems
+	held      itemMap // the items whose values the process has
 	heldLarge largeItems
-	// bound reports whether the namespace with this hash of declarations has all that the binding
-	// declares.
+	// bound reports whether the namespace has all that the binding declares, as long as the hash of
+	// the namespace's declarations equals receiver.declarations.
 	bound        bool
 	declarations uint64
 	boundByRead  bool // a read commits no declarations, so the next call must bind again
@@ -84,7 +88,11 @@ type receiver struct {
 }
 
 func (x *execution) newReceiver() *receiver {
-	return &receiver{held: heldItems{}, heldLarge: largeItems{}, object: object{number: x.method.object, name: x.identity.receiver, costly: x.method.costly}}
+	return &receiver{
+		held:      itemMap{},
+		heldLarge: largeItems{},
+		object:    object{number: x.method.objectNumber, name: x.key.receiver, costly: x.method.costly},
+	}
 }
 
 // beginMethod makes the execution a call of a method. The caller must hold the lock.
@@ -93,21 +101,26 @@ func (x *execution) beginMethod(ns *attempts.CachedNamespace) {
 	x.method.items, x.method.smallBytes = maps.Clone(ns.Items), ns.SmallBytes
 	x.method.cutting = x.attempt.Cutting()
 	x.method.large = maps.Clone(ns.Large)
-	x.identity.namespace, x.identity.receiver = ns.Name, kinds.ReceiverOf(x.request.Call)
-	x.identity.deployment = x.attempt.Assign.Deployment
+	x.key.namespace, x.key.receiver = ns.Name, kinds.ReceiverOf(x.request.Call)
+	x.key.deployment = x.attempt.Assign.Deployment
 	x.request.Method = &protocol.Method{Namespace: ns.Name, ValueBytes: x.cfg.Limits.ValueBytes, MayRemove: true, MayRenumber: true, MayBind: true}
 	x.request.Method.Read = x.attempt.IsRead()
 	describeBindings(x.request.Method, x.attempt.Assign)
 	if work := x.attempt.Work; work.IsMessage {
-		x.request.Method.Exact, x.request.Method.Arguments, x.request.Inputs = true, work.Encoded, nil
-		x.method.arguments, x.attached.Input = x.attached.Input, nil
-		x.method.further = x.listDirectMessages()
+		// A message has encoded arguments in place of inputs. Its attachment is no bundle of input
+		// files, but has the arguments if they are large.
+		x.request.Method.Exact = true
+		x.request.Method.Arguments = work.Encoded
+		x.request.Inputs = nil
+		x.method.arguments = x.attached.Input
+		x.attached.Input = nil
+		x.method.directMessages = x.listDirectMessages()
 	}
 }
 
 // fetchArguments downloads the arguments of a method if they are large.
 func (x *execution) fetchArguments() error {
-	const framing = 1 << 20
+	const framing = 1 << 20 // bytes that their encoding as an api.Work may add
 	if x.method == nil || x.method.arguments == nil {
 		return nil
 	}
@@ -125,14 +138,21 @@ func (x *execution) fetchArguments() error {
 	return nil
 }
 
-// beginCall finds out whether the process has the present state of the namespace.
+// resetForExchange forgets what an earlier exchange of the attempt has recorded.
+func (m *methodCall) resetForExchange() {
+	m.binds = 0
+	m.changed, m.patched = nil, nil
+	m.changedBytes = 0
+	m.succeeded, m.removes, m.votesToStop, m.changesField = false, false, false, false
+	m.callerError, m.forbidden = "", ""
+}
+
+// beginCall completes the request for a method. Above all, it finds out whether the process has the
+// present state of the namespace, and so can skip binding and loading.
 func (c *exchange) beginCall() {
-	m, r := c.method, c.receiver
-	m.binds, m.succeeded, m.changed, m.changedBytes = 0, false, nil, 0
-	m.patched, m.removes, m.answer = nil, false, ""
-	m.forbidden, m.changesField = "", false
+	call, r := c.method, c.receiver
+	call.resetForExchange()
 	c.recordRunning(true)
-	m.votesToStop = false
 	c.offerDirectMessages()
 	if !c.attempt.IsRead() {
 		c.request.Method.Posts = c.postsOf(c.request.Task)
@@ -141,43 +161,44 @@ func (c *exchange) beginCall() {
 	if c.knowsObjects {
 		c.request.Method.Object = r.number
 	}
-	m.findLacking(r)
+	call.findLacking(r)
 	mustCheckFields := r.isPartial && c.attempt.Assign.HasNewCode
 	isBound := r.bound && (!r.boundByRead || c.attempt.IsRead()) && !mustCheckFields
-	c.request.Method.Current = isBound && r.declarations == m.declarations && len(m.lacking) == 0
+	c.request.Method.Current = isBound && r.declarations == call.declarations && len(call.lacking) == 0
 }
 
-// handleMethod is handle for the frames that only a method can send.
-func (c *exchange) handleMethod(t byte, body []byte) error {
+// handleMethodFrame is handleFrame for the frames that only a method can send.
+func (c *exchange) handleMethodFrame(frameType byte, body []byte) error {
 	switch {
-	case c.method == nil: // only a method can send these frames
-	case t == protocol.FrameBind:
+	case c.method == nil:
+		return frame.ErrInvalid
+	case frameType == protocol.FrameBind:
 		return c.bind(body)
-	case t == protocol.FrameLoad:
+	case frameType == protocol.FrameLoad:
 		return c.sendFields(nil, false)
-	case t == protocol.FrameRemove:
+	case frameType == protocol.FrameRemove:
 		c.method.removes = true
 		return nil
-	case t == protocol.FrameCancelTimer:
+	case frameType == protocol.FrameCancelTimer:
 		return c.cancelTimer(body)
-	case t == protocol.FrameVote && c.request.Place.Round > 0:
+	case frameType == protocol.FrameVote && c.request.Place.Round > 0:
 		c.method.votesToStop = true
 		return c.link.Reply(protocol.FrameReply, nil, nil)
-	case t == protocol.FramePhase:
+	case frameType == protocol.FramePhase:
 		return c.enterPhase(body)
-	case t == protocol.FrameStore:
+	case frameType == protocol.FrameStore:
 		return c.takeChange(body)
-	case t == protocol.FrameWhole:
+	case frameType == protocol.FrameWhole: // a large variable was loaded or stored as a whole
 		r := wire.NewReader(body)
 		w := changes.ReadWhole(r)
-		w.Namespace = "" // a method has only its own
+		w.Namespace = "" // RecordWhole then takes that of the attempt, the only one that a method has
 		c.attempt.RecordWhole(w)
 		return r.Err()
-	case t == protocol.FrameNextDirectMessage:
+	case frameType == protocol.FrameNextDirectMessage:
 		return c.beginDirectMessage()
-	case t == protocol.FramePost && c.request.Method.Posts.Count > 0:
+	case frameType == protocol.FramePost && c.request.Method.Posts.Count > 0:
 		return c.post(body)
-	case t == protocol.FrameSend:
+	case frameType == protocol.FrameSend:
 		id, err := c.send(body)
 		if err != nil {
 			return err
@@ -187,59 +208,63 @@ func (c *exchange) handleMethod(t byte, body []byte) error {
 	return frame.ErrInvalid
 }
 
-// bind prepares the declarations for the fields of the receiver. They take effect with the report.
+// bind answers protocol.FrameBind. It prepares the declarations for the fields of the receiver.
+// They take effect with the report.
 func (c *exchange) bind(description []byte) error {
-	m, r := c.method, c.receiver
-	m.binds++
-	if m.binds > maxBinds || len(description) > maxDescription {
+	call, r := c.method, c.receiver
+	call.binds++
+	if call.binds > maxBinds || len(description) > maxDescription {
 		return frame.ErrInvalid
 	}
 	before := r.binding
-	r.binding, r.bound = schema.Binding{}, false
-	r.boundByRead = false
+	r.binding = schema.Binding{}
+	r.bound, r.boundByRead = false, false
 	var err error
 	r.binding, err = c.findBinding(description)
-	if f := runner.Blame(err); f != nil {
-		f.Message = "the namespace cannot have the fields of " + r.name + ": " + f.Message
-		f.Advice = cmp.Or(f.Advice, c.oldCodeAdvice())
-		return &refusal{failure: f}
+	if failure := runner.Blame(err); failure != nil {
+		failure.Message = "the namespace cannot have the fields of " + r.name + ": " + failure.Message
+		failure.Advice = cmp.Or(failure.Advice, c.oldCodeAdvice())
+		return &abortError{failure: failure}
 	}
 	if err != nil {
 		return err
 	}
 	isSame := maps.Equal(before.Types, r.binding.Types) && slices.Equal(before.Instances, r.binding.Instances)
-	if len(m.changed) > 0 && !isSame { // the types must not change after the first FrameStore
+	if len(call.changed) > 0 && !isSame { // the types must not change after the first FrameStore
 		return frame.ErrInvalid
 	}
 	r.isPartial = r.binding.IsPartial
-	if f := cmp.Or(c.checkGone(r), m.checkSharing(r)); f != nil {
-		return &refusal{failure: f}
+	if failure := cmp.Or(c.checkLostFields(r), call.checkSharing(r)); failure != nil {
+		return &abortError{failure: failure}
 	}
 	if err := c.checkKeeping(); err != nil {
 		return err
 	}
-	m.findLacking(r)
+	call.findLacking(r)
 	// The reply lists the fields that are new in the namespace.
-	adopted := frame.AppendStrings(nil, r.binding.New)
+	newFields := frame.AppendStrings(nil, r.binding.New)
 	if len(r.binding.Instances) > 0 { // only a program that has described them reads them
-		adopted = frame.AppendStrings(adopted, r.binding.Instances)
+		newFields = frame.AppendStrings(newFields, r.binding.Instances)
 	}
-	// With Object, the fields follow the first reply unasked, unless the process already has them.
-	if request := c.request.Method; request.Object == 0 || request.Current || m.binds > 1 {
-		return c.link.Reply(protocol.FrameReply, adopted, nil)
+	// A request with an object number gets its fields unasked, after the reply to the bind that
+	// precedes the call. Other processes ask for each field with FrameLoad.
+	request := c.request.Method
+	pushesFields := request.Object != 0 && !request.Current && call.binds == 1
+	if !pushesFields {
+		return c.link.Reply(protocol.FrameReply, newFields, nil)
 	}
-	reply, err := subprocess.AppendReply(nil, protocol.FrameReply, adopted, nil)
+	reply, err := subprocess.AppendReply(nil, protocol.FrameReply, newFields, nil)
 	if err != nil {
 		return err
 	}
 	return c.sendFields(reply, true)
 }
 
-// checkGone refuses a call whose struct has lost a stored field. But a task that has waited can
-// have code that is older than the field. Such a task runs, and leaves the variable alone. That is
-// wrong only if one of its own fields has no variable: after Sum has become Total, the call would
-// compute with a Total of zero.
-func (x *execution) checkGone(r *receiver) *outcome.Failure {
+// checkLostFields refuses a call whose struct has lost a stored field. But a task that has waited
+// can have code that is older than the field. Such a task runs, and leaves the variable alone. That
+// is wrong only if one of its own fields has no variable: after Sum has become Total, the call
+// would compute with a Total of zero.
+func (x *execution) checkLostFields(r *receiver) *outcome.Failure {
 	if !r.isPartial {
 		return nil
 	}
@@ -261,21 +286,23 @@ func (x *execution) checkGone(r *receiver) *outcome.Failure {
 	return &outcome.Failure{Kind: outcome.Compile, Message: message, Advice: x.oldCodeAdvice(), Permanent: true}
 }
 
-// endCall checks the changes of a method against its response.
+// endCall records how a method has ended. It returns an error if the response does not agree with
+// the earlier frames of the call.
 func (c *exchange) endCall(resp *protocol.Response) error {
 	if len(resp.Results) != 1 {
 		return frame.ErrInvalid
 	}
-	m := c.method
+	call := c.method
 	c.receiver.lendable = resp.Lendable
-	m.succeeded = resp.Results[0].Error == "" && !c.attempt.IsRead()
-	m.removes = m.removes && m.succeeded
-	m.kept = c.request.Method.Keep && m.succeeded && !resp.Spent
+	call.succeeded = resp.Results[0].Error == "" && !c.attempt.IsRead()
+	call.removes = call.removes && call.succeeded
+	call.kept = c.request.Method.Keep && call.succeeded && !resp.Spent
 	if resp.Answer && c.request.Method.Answers() {
-		m.answer = text.Valid(resp.Results[0].Error)
+		call.callerError = text.Valid(resp.Results[0].Error)
 	}
-	hasBound, stores := c.request.Method.Current || m.binds > 0, m.succeeded && !m.removes
-	if !hasBound || (stores && !m.isConsistent(c.receiver)) {
+	hasBound := c.request.Method.Current || call.binds > 0
+	stores := call.succeeded && !call.removes
+	if !hasBound || (stores && !call.isConsistent(c.receiver)) {
 		return frame.ErrInvalid
 	}
 	return nil
@@ -291,7 +318,7 @@ func (x *execution) methodNotices() (lines []string) {
 	binding := x.process.receiver.binding
 	if len(binding.Gone) > 0 && !binding.IsPartial {
 		const text = `farm: %s no longer stores the field %s, but the namespace keeps the variable; "farm remove" removes it`
-		lines = append(lines, fmt.Sprintf(text, x.identity.receiver, strings.Join(binding.Gone, ", ")))
+		lines = append(lines, fmt.Sprintf(text, x.key.receiver, strings.Join(binding.Gone, ", ")))
 	}
 	for _, sentence := range binding.Replaced {
 		lines = append(lines, "farm: "+sentence)
@@ -307,7 +334,7 @@ func (x *execution) methodNotices() (lines []string) {
 // so that its code does not fit the namespace. It returns "" for other refusals, for new code, and
 // in a deployment.
 func (x *execution) oldCodeAdvice() string {
-	if x.method == nil || x.method.binds == 0 || x.identity.deployment != "" || x.attempt.Assign.HasNewCode {
+	if x.method == nil || x.method.binds == 0 || x.key.deployment != "" || x.attempt.Assign.HasNewCode {
 		return ""
 	}
 	const text = `if this is a message or subtask, it still has the code of its sender, which may be old: run "farm deploy" with the new code, and then "farm task retry %s"`
@@ -318,8 +345,8 @@ func (x *execution) oldCodeAdvice() string {
 func (x *execution) fillValue(o *api.Outcome) *outcome.Failure {
 	results := &x.results
 	switch {
-	case x.method.answer != "":
-		return &outcome.Failure{Kind: outcome.Error, Message: x.method.answer}
+	case x.method.callerError != "":
+		return &outcome.Failure{Kind: outcome.Error, Message: x.method.callerError}
 	case len(results.Failed) > 0:
 		return results.Failure(results.Failed[0].Message)
 	case len(results.Missing) > 0:
@@ -332,43 +359,48 @@ func (x *execution) fillValue(o *api.Outcome) *outcome.Failure {
 }
 
 // sealMethod is Seal for a method that has succeeded. It adds the changes and the large messages.
-func (x *execution) sealMethod(c *api.Complete) attempts.Report {
+func (x *execution) sealMethod(complete *api.Complete) attempts.Report {
 	var arguments []chunk.Chunk
-	var f *outcome.Failure
+	var failure *outcome.Failure
 	if !x.attempt.OnFastPath { // messages on the fast path keep their arguments
-		arguments, f = x.cfg.Namespaces.AttachArguments(c.Submits)
+		arguments, failure = x.cfg.Namespaces.AttachArguments(complete.Submits)
 	}
-	if f != nil {
-		return x.attempt.Seal(x.attempt.NewReport(), f)
+	if failure != nil {
+		return x.attempt.Seal(x.attempt.NewReport(), failure)
 	}
-	report := x.attempt.Seal(c, nil)
-	if c.Ending == api.Ending_SUCCESS {
+	report := x.attempt.Seal(complete, nil)
+	if complete.Ending == api.Ending_SUCCESS {
 		report.Chunks = append(report.Chunks, arguments...)
-		c.Removes = x.method.removes
-		c.VotesToStop = x.method.votesToStop
-		x.subtasks.addTo(c)
-		report.Process, report.Kept, report.Held = x.process, x.method.kept, x.process.heldBytes
+		complete.Removes = x.method.removes
+		complete.VotesToStop = x.method.votesToStop
+		x.subtasks.addTo(complete)
+		// The agent needs these facts for a working copy and its memory.
+		report.Process = x.process
+		report.Kept = x.method.kept
+		report.Held = x.process.heldBytes
 		report.Resident, report.Fresh = x.process.meter.Growth(), x.process.meter.FreshPrivate
-		if !c.Removes {
+		if !complete.Removes {
 			x.method.addChanges(&report, x.process.receiver)
 		}
 	}
 	return report
 }
 
-// misleads reports whether the process has changes that a report does not commit.
-func (x *execution) misleads(report attempts.Report) bool {
+// hasUncommittedChanges reports whether the process has changes that a report does not commit.
+func (x *execution) hasUncommittedChanges(report attempts.Report) bool {
 	hasChanges := x.method != nil && (x.method.succeeded || x.method.hasStatefulProcess)
 	return hasChanges && report.GetEnding() != api.Ending_SUCCESS
 }
 
-// settle records the namespace of a process after the end of its attempt. applied reports whether
-// the namespace has taken the report. The caller must hold the lock.
-func (r *receiver) settle(m *methodCall, ns *attempts.CachedNamespace, applied bool) {
-	r.namespace, ns.ReadsApart = ns, !r.lendable
-	if m.succeeded {
-		// The report has the declarations, so only the types stay.
+// recordCall records the namespace of a process after the end of its attempt. applied reports
+// whether the namespace has taken the report. The caller must hold the lock.
+func (r *receiver) recordCall(call *methodCall, ns *attempts.CachedNamespace, applied bool) {
+	r.namespace = ns
+	ns.ReadsApart = !r.lendable
+	if call.succeeded {
+		// The report commits the new declarations, so the next call must not add them again.
 		r.binding = schema.Binding{Types: r.binding.Types, Instances: r.binding.Instances}
-		r.bound, r.declarations = applied, ns.DeclarationsHash
+		r.bound = applied
+		r.declarations = ns.DeclarationsHash
 	}
 }

@@ -23,7 +23,7 @@ const runtimeBytes = 64 << 20
 // maxOverhead returns the greatest namespace overhead for the namespace of a method, together with
 // the other objects in its process.
 func (x *execution) maxOverhead() int64 {
-	return subprocess.MaxOverhead(x.method.storedBytes+x.method.changedBytes+x.process.besideBytes, x.cfg.Limits.OverheadBytes)
+	return subprocess.MaxOverhead(x.method.storedBytes+x.method.changedBytes+x.process.otherObjectBytes, x.cfg.Limits.OverheadBytes)
 }
 
 // leastOverhead returns the namespace overhead that a method gets whatever its process measures.
@@ -40,25 +40,25 @@ func (x *execution) sizeLimit(overhead int64) subprocess.Size {
 	return subprocess.Size{Resident: x.memory + subprocess.Slack(x.memory) + overhead, Mapped: runtimeBytes + subprocess.Mappable(x.memory+overhead)}
 }
 
-// sandboxLimits is sizeLimit for the sandbox. A process cannot unmap memory, so its widest
+// sandboxLimits is sizeLimit for the sandbox. A process cannot unmap memory, so its peak
 // namespace overhead applies to the mapped memory.
 func (x *execution) sandboxLimits(p *process, overhead int64) sandbox.Limits {
-	mapped := x.sizeLimit(max(p.widestOverhead, overhead)).Mapped
+	mapped := x.sizeLimit(max(p.peakOverhead, overhead)).Mapped
 	return sandbox.Limits{Memory: x.sizeLimit(overhead).Resident, Mapped: int64(confine.DataLimit(mapped, x.processors()))}
 }
 
 // processors returns the number of threads that run Go code in the process.
 func (x *execution) processors() int {
-	if x.identity.cpus == 0 {
+	if x.key.cpus == 0 {
 		return runtime.GOMAXPROCS(0)
 	}
-	return min(x.identity.cpus, runtime.NumCPU())
+	return min(x.key.cpus, runtime.NumCPU())
 }
 
-// setOverhead changes the limits of the process.
+// setOverhead gives the process a new namespace overhead, and sets the limits of its sandbox.
 func (c *exchange) setOverhead(overhead int64) error {
-	c.widestOverhead = max(c.widestOverhead, c.maxOverhead(), c.leastOverhead())
-	if wasStoring := c.namespaceOverhead > c.widestOverhead; wasStoring {
+	c.peakOverhead = max(c.peakOverhead, c.maxOverhead(), c.leastOverhead())
+	if wasStoring := c.namespaceOverhead > c.peakOverhead; wasStoring {
 		c.keepUsedOverhead()
 	}
 	c.namespaceOverhead = overhead
@@ -66,16 +66,18 @@ func (c *exchange) setOverhead(overhead int64) error {
 }
 
 // keepUsedOverhead follows a store, for which the process has had a generous overhead. It raises
-// widestOverhead only to the amount that the process has really used. The whole amount would hide
+// peakOverhead only to the amount that the process has really used. The whole amount would hide
 // short peaks of all later calls.
 func (c *exchange) keepUsedOverhead() {
 	used := c.meter.Size().Mapped - c.meter.Fresh.Mapped
-	if used > c.memory+c.widestOverhead {
-		c.widestOverhead = min(used, c.namespaceOverhead)
+	if used > c.memory+c.peakOverhead {
+		c.peakOverhead = min(used, c.namespaceOverhead)
 	}
 }
 
-// enterPhase answers protocol.FramePhase.
+// enterPhase answers protocol.FramePhase, with which a process announces that it begins to load,
+// run or store, and how much memory it holds. The worker sets the limits for that phase, waits for
+// room in the memory budget, and replies with the goal for the heap.
 func (c *exchange) enterPhase(body []byte) error {
 	phase, held, err := subprocess.ReadPhase(body)
 	if err != nil {
@@ -87,16 +89,16 @@ func (c *exchange) enterPhase(body []byte) error {
 		overhead = subprocess.NamespaceOverhead(held, overhead)
 		c.recordHeld(held)
 	case gcpace.Storing:
-		c.meter.CheckPeak(c.sizeLimit(max(c.widestOverhead, overhead)))
+		c.meter.CheckPeak(c.sizeLimit(max(c.peakOverhead, overhead)))
 		overhead = subprocess.StoringOverhead(overhead, c.memory, c.cfg.Limits.OverheadBytes)
 	}
-	c.measures = true
+	c.measuresMemory = true
 	c.recordRunning(phase == gcpace.Running)
 	if err := c.setOverhead(overhead); err != nil {
 		return err
 	}
 	began := time.Now()
-	room, err := c.entry.Enter(phase, held, c.link.IsInterrupted)
+	room, err := c.budgetEntry.Enter(phase, held, c.link.IsInterrupted)
 	if err != nil {
 		return err
 	}
@@ -105,8 +107,10 @@ func (c *exchange) enterPhase(body []byte) error {
 	return c.link.Reply(protocol.FrameReply, wire.AppendInt(nil, min(goal, room)), nil)
 }
 
+// isOversized reports whether the namespace has shrunk so much that the process holds mostly
+// garbage.
 func (p *process) isOversized(maxOverhead int64) bool {
-	return p.measures && subprocess.Oversized(p.namespaceOverhead, maxOverhead)
+	return p.measuresMemory && subprocess.Oversized(p.namespaceOverhead, maxOverhead)
 }
 
 // fitsNamespace reports whether the namespace overhead of a process suits the namespace of the
@@ -115,7 +119,7 @@ func (x *execution) fitsNamespace(p *process) bool {
 	switch {
 	case x.method == nil:
 		return true
-	case p.measures:
+	case p.measuresMemory:
 		return !p.isOversized(x.maxOverhead())
 	}
 	return p.namespaceOverhead == x.leastOverhead()

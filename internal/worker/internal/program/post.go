@@ -17,8 +17,8 @@ import (
 // postBytes exceeds the size of a post in a report, without its arguments and grants.
 const postBytes = protocol.MaxPostNames + 8*protocol.MaxPostArguments + 128
 
-// postsOf returns the posts that a task of the attempt can send. None of them can exceed a limit of
-// accept.
+// postsOf returns how many posts a task of the attempt can send, and the prefix of their IDs. The
+// count is so low that no post can exceed a limit of acceptSubtask.
 func (x *execution) postsOf(task string) protocol.Posts {
 	const grantFraming = 4
 	size := postBytes
@@ -44,6 +44,7 @@ func (x *execution) post(body []byte) error {
 	}
 	t.Encoded = make([][]byte, count)
 	for i := range t.Encoded {
+		// The frame leaves out an argument that equals the one of the previous post.
 		if repeats := r.Bool(); !repeats {
 			x.subtasks.posted[i] = r.Bytes()
 		}

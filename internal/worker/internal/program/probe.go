@@ -2,9 +2,10 @@ package program
 
 import "time"
 
-// A probe looks for calls that wait, while further calls of their deployment cannot start. It asks
-// the kernel for the state of their threads. Processor time would not do, because a call on an
-// overloaded machine gets little of it without waiting.
+// Only a few calls in the slots of a deployment may compute at once (slots.go). While that keeps
+// further calls from starting, a probe looks for running calls that merely wait, for example for a
+// server. It asks the kernel for the state of their threads. Processor time would not do, because a
+// call on an overloaded machine gets little of it without waiting.
 
 // The pause before a probe doubles after each one that has found nothing, so that calls which never
 // wait pay little.
@@ -19,8 +20,8 @@ type probes struct {
 	pause   time.Duration
 }
 
-// probed is a call under a probe.
-type probed struct {
+// probedCall is a call under a probe.
+type probedCall struct {
 	call     *execution
 	process  *process
 	asleep   bool
@@ -43,7 +44,7 @@ func (e *Executor) probe() {
 	pause := max(e.probes.pause, shortestPause)
 	e.Agent.Unlock()
 	time.Sleep(pause)
-	calls, starts := e.callsToProbe()
+	calls, anyStarting := e.callsToProbe()
 	for i := range calls {
 		c := &calls[i]
 		c.asleep = c.process.isAsleep()
@@ -54,7 +55,7 @@ func (e *Executor) probe() {
 	e.Agent.Lock()
 	defer e.Agent.Unlock()
 	e.probes = probes{pause: min(2*pause, longestPause)}
-	if starts { // the call in a new process is likely to wait soon
+	if anyStarting { // the call in a new process is likely to wait soon
 		e.probes.pause = 2 * shortestPause
 	}
 	for _, c := range calls {
@@ -68,41 +69,43 @@ func (e *Executor) probe() {
 
 // callsToProbe returns the computing calls that keep others from starting. It also reports whether
 // one still starts its process.
-func (e *Executor) callsToProbe() (calls []probed, starts bool) {
+func (e *Executor) callsToProbe() (calls []probedCall, anyStarting bool) {
 	e.Agent.Lock()
 	defer e.Agent.Unlock()
-	for _, s := range e.own {
-		if !s.refused {
+	for _, slots := range e.deploymentSlots {
+		if !slots.needsProbe {
 			continue
 		}
-		s.refused = false
-		for _, x := range s.calls {
+		slots.needsProbe = false
+		for _, x := range slots.calls {
 			switch {
-			case x.use.waits:
+			case x.slot.waits:
+				continue
 			case x.process == nil:
-				starts = true
+				anyStarting = true
 			default:
-				calls = append(calls, probed{call: x, process: x.process})
+				calls = append(calls, probedCall{call: x, process: x.process})
 			}
 		}
 	}
-	return calls, starts
+	return calls, anyStarting
 }
 
 // markWaiting lets a running call count as waiting. The caller must hold the lock.
-func (c probed) markWaiting() {
-	x, s := c.call, c.call.use.slots
-	x.use.waits, x.use.cpu = true, c.cpu
-	s.computing--
-	s.trusted[x.request.Call] = trustedCalls // its next calls count as waiting without a probe
-	x.use.measure(c.resident)
+func (c probedCall) markWaiting() {
+	x, slots := c.call, c.call.slot.slots
+	x.slot.waits = true
+	x.slot.cpu = c.cpu
+	slots.computing--
+	slots.presumedWaiting[x.request.Call] = presumedWaitingCalls // its next calls count as waiting without a probe
+	x.slot.measure(c.resident)
 }
 
 // isAsleep reports whether the process waits for something else than the worker or a processor. Any
 // goroutine can call it.
 //
-// A process also sleeps when it has sent a frame. That frame is then still in the pipe, or the
-// worker has ended its read.
+// A process also sleeps when it has sent a frame. So the process counts as asleep only if the pipe
+// is empty, and the worker has been blocked in one and the same read throughout the check.
 func (p *process) isAsleep() bool {
 	reads := p.reads.Load()
 	isReading := reads%2 == 1 // the counter rises before and after each read

@@ -15,7 +15,7 @@ import (
 // several requests: a request ends before an input that must not run, and an input with files has a
 // request and a prepared folder of its own. Each input keeps its index, and with it its checkpoint.
 
-// stageCalls has the inputs of an attempt in a stage.
+// stageCalls has the inputs of an attempt in a stage, which is a later job of a pipeline.
 type stageCalls struct {
 	*agent.Arguments
 	converter *arguments.Converter
@@ -26,8 +26,8 @@ type stageCalls struct {
 }
 
 // commonJobs identifies the earlier jobs whose files a process keeps in its folder for all inputs.
-func commonJobs(in *api.Assign) (key string) {
-	for _, feed := range in.Feeds {
+func commonJobs(assign *api.Assign) (key string) {
+	for _, feed := range assign.Feeds {
 		if feed.All {
 			key += fmt.Sprintln(feed.Job, feed.Created)
 		}
@@ -35,7 +35,7 @@ func commonJobs(in *api.Assign) (key string) {
 	return key
 }
 
-// readProducts sets x.stage if the attempt has feeds.
+// readProducts sets x.stage if the attempt has feeds, which name the earlier jobs of its inputs.
 func (x *execution) readProducts() error {
 	a := &x.attempt
 	if len(a.Assign.Feeds) == 0 {
@@ -54,19 +54,19 @@ func (x *execution) readProducts() error {
 	return nil
 }
 
-// requestNextProducts puts the next inputs into the request, and lets those before them fail that
-// cannot run. It reports false if no input is left.
+// requestNextProducts puts the next inputs into the request, after it has recorded an error for
+// each leading input that cannot run. It reports false if no input is left.
 func (x *execution) requestNextProducts() bool {
-	s, q := x.stage, &x.request
-	q.Inputs, q.Exact, s.inherited = nil, nil, nil
+	stage, request := x.stage, &x.request
+	request.Inputs, request.Exact, stage.inherited = nil, nil, nil
 	bytes := 0
-	for i := len(x.results.JSON); i < len(s.Inputs) && bytes < mapjob.MaxBatchBytes && s.inherited == nil; i++ {
+	for i := len(x.results.JSON); i < len(stage.Inputs) && bytes < mapjob.MaxBatchBytes && stage.inherited == nil; i++ {
 		// An input with files needs a request of its own.
-		if len(q.Inputs) > 0 && s.Files[i] != nil {
+		if len(request.Inputs) > 0 && stage.Files[i] != nil {
 			break
 		}
-		input, err := s.converter.Convert(s.Inputs[i])
-		if err != nil && len(q.Inputs) > 0 { // the next request begins with this failure
+		input, err := stage.converter.Convert(stage.Inputs[i])
+		if err != nil && len(request.Inputs) > 0 { // the next request begins with this failure
 			break
 		}
 		if err != nil {
@@ -74,14 +74,17 @@ func (x *execution) requestNextProducts() bool {
 			continue
 		}
 		if input.Exact != nil {
-			// Earlier inputs without an exact form get nil.
-			q.Exact = append(append(q.Exact, make([][]byte, len(q.Inputs)-len(q.Exact))...), input.Exact)
+			// Exact runs parallel to Inputs, so earlier inputs that have only JSON get nil.
+			padding := len(request.Inputs) - len(request.Exact)
+			request.Exact = append(request.Exact, make([][]byte, padding)...)
+			request.Exact = append(request.Exact, input.Exact)
 		}
-		q.Inputs, s.inherited = append(q.Inputs, input.JSON), s.Files[i]
+		request.Inputs = append(request.Inputs, input.JSON)
+		stage.inherited = stage.Files[i]
 		bytes += len(input.JSON) + len(input.Exact)
 	}
-	q.Skipped = len(x.results.JSON)
-	return len(q.Inputs) > 0
+	request.Skipped = len(x.results.JSON)
+	return len(request.Inputs) > 0
 }
 
 // hasFurtherInputs reports whether an input has no outcome yet.
@@ -95,8 +98,8 @@ func (x *execution) hasFurtherInputs() bool {
 // keepsProcess reports whether the next request can go to the same process. s can be nil.
 func (s *stageCalls) keepsProcess() bool { return s != nil && !s.needsNewProcesses }
 
-// distrustProcesses ends keepsProcess. s can be nil.
-func (s *stageCalls) distrustProcesses() {
+// requireNewProcesses gives each further request a new process. s can be nil.
+func (s *stageCalls) requireNewProcesses() {
 	if s != nil {
 		s.needsNewProcesses = true
 	}

@@ -19,9 +19,9 @@ import (
 // the copy has an object of its own. The read of a large object gets the process of that object's
 // calls. Nothing that the process sends changes receiver.held.
 //
-// Reads and calls never share a cache. A small object with a cache has a copy for its reads, so
-// that they need not wait. In a large object, the process exchanges the caches (switchCaches in
-// package host).
+// A cache is a field of the receiver that is not stored. Reads and calls never share a cache. A
+// small object with a cache has a copy for its reads, so that they need not wait. In a large
+// object, the process exchanges the caches (switchCaches in package host).
 
 const (
 	// readGrace is the time for which the method of a discarded read can run.
@@ -41,11 +41,12 @@ func (x *execution) objectKey() *attempts.CachedNamespace {
 
 // recordRunning records whether the process of a read is in the user's method.
 func (x *execution) recordRunning(runs bool) {
-	switch {
-	case !x.attempt.IsRead(): // only a read needs the time
-	case runs:
+	if !x.attempt.IsRead() {
+		return
+	}
+	if runs {
 		x.method.runsSince.Store(new(time.Now()))
-	default:
+	} else {
 		x.method.runsSince.Store(nil)
 	}
 }
@@ -70,80 +71,86 @@ func (x *execution) discardRead() {
 
 // refuseWrite handles the frames that a read must not send. It reports whether the frame is one of
 // them. The method can go on, because the end of its process would make calls load again.
-func (c *exchange) refuseWrite(t byte, body []byte) (refused bool, err error) {
-	var deed string
-	switch t {
+func (c *exchange) refuseWrite(frameType byte, body []byte) (refused bool, err error) {
+	var act string
+	switch frameType {
 	case protocol.FrameStore:
 		var change protocol.Change
 		change, err = protocol.ReadChange(body)
-		deed = fmt.Sprintf("changed the field %.200s", strings.Join(change.Unit, ", "))
-		// Only the first forbidden act is reported.
-		c.method.changesField = c.method.forbidden == "" || c.method.changesField
+		act = fmt.Sprintf("changed the field %.200s", strings.Join(change.Unit, ", "))
+		if c.method.forbidden == "" { // only the first forbidden act is reported
+			c.method.changesField = true
+		}
 	case protocol.FrameRemove:
-		deed = "removed its namespace"
+		act = "removed its namespace"
 	case protocol.FrameSend, protocol.FrameSubmit:
-		deed, err = "sent a message or a task", c.link.Reply(protocol.FrameReply, []byte("unsent"), nil)
+		act = "sent a message or a task"
+		err = c.link.Reply(protocol.FrameReply, []byte("unsent"), nil)
 	case protocol.FrameCancelTimer:
-		deed, err = "cancelled a timer", c.link.Reply(protocol.FrameReply, nil, nil)
+		act = "cancelled a timer"
+		err = c.link.Reply(protocol.FrameReply, nil, nil)
 	case protocol.FrameCheckpoint:
-		err = &refusal{failure: c.writingRead("used a checkpoint")}
+		err = &abortError{failure: c.forbiddenInRead("used a checkpoint")}
 	default:
 		return false, nil
 	}
-	c.method.forbidden = cmp.Or(c.method.forbidden, deed)
+	c.method.forbidden = cmp.Or(c.method.forbidden, act)
 	return true, err
 }
 
-// writingRead returns the failure of a read that has done more than reading.
-func (x *execution) writingRead(deed string) *outcome.Failure {
+// forbiddenInRead returns the failure of a read that has done more than reading.
+func (x *execution) forbiddenInRead(act string) *outcome.Failure {
 	advice := "correct the method, or make an ordinary call"
 	if x.method.changesField {
 		advice = "work on a clone, or make an ordinary call; append and proto.Marshal also write to their argument"
 	}
 	return &outcome.Failure{Kind: outcome.NotAllowed, Permanent: true,
-		Message: fmt.Sprintf("%s has %s, which a read must not do, so farm has discarded that", x.request.Call, deed),
+		Message: fmt.Sprintf("%s has %s, which a read must not do, so farm has discarded that", x.request.Call, act),
 		Advice:  advice}
 }
 
 // reportRead returns the report of a read. The result travels in the report, because an upload
 // would write to the log.
-func (x *execution) reportRead(f *outcome.Failure) attempts.Report {
+func (x *execution) reportRead(failure *outcome.Failure) attempts.Report {
 	var result api.Outcome
-	if f == nil && x.method.forbidden != "" {
-		f = x.writingRead(x.method.forbidden)
+	if failure == nil && x.method.forbidden != "" {
+		failure = x.forbiddenInRead(x.method.forbidden)
 	}
-	if f == nil {
-		f = x.fillValue(&result)
+	if failure == nil {
+		failure = x.fillValue(&result)
 	}
-	if f == nil && x.resultBytes > kinds.MaxReadResult {
-		f = &outcome.Failure{Kind: outcome.Limit, Permanent: true, Advice: "return a part, or make an ordinary call",
+	if failure == nil && x.resultBytes > kinds.MaxReadResult {
+		failure = &outcome.Failure{Kind: outcome.Limit, Permanent: true, Advice: "return a part, or make an ordinary call",
 			Message: fmt.Sprintf("the result has %d bytes, the limit for a read is %d", x.resultBytes, kinds.MaxReadResult)}
 	}
-	report := x.attempt.Seal(x.attempt.NewReport(), f)
-	if o := report.Outcome; f == nil {
+	report := x.attempt.Seal(x.attempt.NewReport(), failure)
+	if o := report.Outcome; failure == nil {
 		o.Value, o.ValueMissing, o.Encoded = result.Value, result.ValueMissing, result.Encoded
 	}
 	return report
 }
 
-// settleRead records the namespace of a process after a read, as receiver.settle does after a call.
-// The caller must hold the lock.
-func (x *execution) settleRead(r *receiver) {
-	m, copied := x.method, x.attempt.Namespace
+// recordRead records the namespace of a process after a read, as receiver.recordCall does after a
+// call. The caller must hold the lock.
+func (x *execution) recordRead(r *receiver) {
+	call, readCopy := x.method, x.attempt.Namespace
 	// The receiver has a cache, and no call has recorded that yet, because none has run with this
 	// code.
 	if lender := x.attempt.Lender; lender != nil && !r.lendable {
 		lender.ReadsApart = true
 	}
-	// The process of a large object ends with its namespace, which outlasts the copy.
+	// A small object belongs to the namespace of objectKey, unless a call has meanwhile decoded
+	// another object for that namespace. A large object keeps the namespace of its calls if it has
+	// one, because its process ends with that namespace, which outlasts the copy.
 	hasNamespace := r.namespace != nil && r.namespace.Items != nil
-	switch isSmall := copied.ItemBytes <= maxSharedBytes; {
+	switch isSmall := readCopy.ItemBytes <= maxSharedBytes; {
 	case isSmall && x.objects.byNamespace[x.objectKey()] == nil:
 		r.namespace = x.objectKey()
-	case isSmall, !hasNamespace: // a call can have decoded the object again meanwhile
-		r.namespace = copied
+	case isSmall, !hasNamespace:
+		r.namespace = readCopy
 	}
-	if m.binds > 0 {
-		r.bound, r.boundByRead, r.declarations = true, true, m.declarations
+	if call.binds > 0 {
+		r.bound, r.boundByRead = true, true
+		r.declarations = call.declarations
 	}
 }

@@ -24,41 +24,42 @@ const foreignOutput = "farm: goroutines of earlier calls were still running in t
 type remains struct{ files, memory, goroutines, hiddenTemp, otherObjects bool }
 
 func (p *process) remains() remains {
-	return remains{files: p.requests > 0, memory: p.grown, goroutines: p.lingering, hiddenTemp: p.hidesTemp, otherObjects: p.servedOthers}
+	return remains{files: p.requests > 0, memory: p.hasGrown, goroutines: p.hasGoroutines, hiddenTemp: p.hidesTemp, otherObjects: p.servedOthers}
 }
 
-// mayLast reports whether a process can serve another task with its remains. A goroutine could
-// still change the files that the worker is about to collect.
-func (x *execution) mayLast(p *process) bool {
-	if p.lingering && x.attempt.Work.KeepFiles {
+// mayReuse reports whether a process can serve another task with its remains. A goroutine could
+// still change the files that the worker is about to collect. A process that has grown stays only
+// for a job or a namespace.
+func (x *execution) mayReuse(p *process) bool {
+	if p.hasGoroutines && x.attempt.Work.KeepFiles {
 		return false
 	}
-	return !p.grown || x.request.Job != "" || x.method != nil
+	return !p.hasGrown || x.request.Job != "" || x.method != nil
 }
 
-// mayBlame reports whether remains can be the cause of the failure or the error with which an
-// exchange has ended.
-func (x *execution) mayBlame(r remains, f *outcome.Failure, err error) bool {
+// mayBlameRemains reports whether remains can be the cause of the failure or the error with which
+// an exchange has ended.
+func (x *execution) mayBlameRemains(before remains, failure *outcome.Failure, err error) bool {
 	if x.ctx.Err() != nil {
 		return false
 	}
-	if exceeded := x.process.exceeded.Load(); exceeded != nil {
+	if exceeded := x.process.folderError.Load(); exceeded != nil {
 		_, tooLarge := errors.AsType[*workdir.TaskError](*exceeded)
-		return tooLarge && r.files
+		return tooLarge && before.files
 	}
-	if x.method != nil && x.process.lingering { // a timer of another object can have started the goroutine
-		return r.otherObjects
+	if x.method != nil && x.process.hasGoroutines { // a timer of another object can have started the goroutine
+		return before.otherObjects
 	}
-	if f == nil || err != nil {
+	if failure == nil || err != nil {
 		return false
 	}
-	switch f.Kind {
+	switch failure.Kind {
 	case outcome.Memory:
-		return r.memory || r.goroutines || r.otherObjects
+		return before.memory || before.goroutines || before.otherObjects
 	case outcome.Crash, outcome.Exit: // a timer of another object can end the process
-		return r.goroutines || r.hiddenTemp || r.otherObjects
-	case outcome.Timeout: // the farm divides a trial anyway
-		return r.goroutines && !mapjob.IsTrial(x.attempt.Work, x.attempt.Number)
+		return before.goroutines || before.hiddenTemp || before.otherObjects
+	case outcome.Timeout: // the farm divides a batch that times out in its trial, which runs it again
+		return before.goroutines && !mapjob.IsTrial(x.attempt.Work, x.attempt.Number)
 	}
 	return false
 }

@@ -16,33 +16,33 @@ import (
 	"farm/internal/worker/internal/outcome"
 )
 
-// report returns the report of the attempt. f is the reason why the task as a whole has failed, or
-// nil. Only the files of a success can cause an error.
-func (x *execution) report(f *outcome.Failure) (attempts.Report, error) {
-	a := &x.attempt
-	if a.IsRead() {
-		return x.reportRead(f), nil
+// buildReport returns the report of the attempt. failure is the reason why the task as a whole has
+// failed, or nil. Only the files of a success can cause an error.
+func (x *execution) buildReport(failure *outcome.Failure) (attempts.Report, error) {
+	attempt := &x.attempt
+	if attempt.IsRead() {
+		return x.reportRead(failure), nil
 	}
-	r := a.NewReport()
-	if f == nil {
-		f = x.fillResults(r.Outcome)
+	complete := attempt.NewReport()
+	if failure == nil {
+		failure = x.fillResults(complete.Outcome)
 	}
-	if f == nil {
-		r.Submits = x.subtasks.all()
+	if failure == nil {
+		complete.Submits = x.subtasks.all()
 	}
 	var report attempts.Report
-	if f == nil && x.method != nil {
-		report = x.sealMethod(r)
+	if failure == nil && x.method != nil {
+		report = x.sealMethod(complete)
 	} else {
-		report = a.Seal(r, f)
+		report = attempt.Seal(complete, failure)
 	}
-	if a.KeepsFiles(report) && !x.process.tidy { // a tidy folder has no created files
-		if err := a.Collect(x.ctx, x.cfg.Dir, x.process.ownFolder(), &report); err != nil {
+	if attempt.KeepsFiles(report) && !x.process.folderUnchanged { // otherwise it has no created files
+		if err := attempt.Collect(x.ctx, x.cfg.Dir, x.process.unwatchFolder(), &report); err != nil {
 			return attempts.Report{}, err
 		}
 	}
-	if a.Work.KeepFailedFiles && x.process != nil {
-		a.CollectFailed(x.ctx, x.cfg.Dir, x.process.ownFolder(), &report)
+	if attempt.Work.KeepFailedFiles && x.process != nil {
+		attempt.CollectFailed(x.ctx, x.cfg.Dir, x.process.unwatchFolder(), &report)
 	}
 	return report, nil
 }
@@ -53,7 +53,8 @@ func (x *execution) fillResults(o *api.Outcome) *outcome.Failure {
 	if x.method != nil {
 		return x.fillValue(o)
 	}
-	results, inJob := &x.results, x.request.Job != ""
+	results := &x.results
+	inJob := x.request.Job != ""
 	if inJob {
 		results.FailMissing()
 	}
@@ -63,8 +64,9 @@ func (x *execution) fillResults(o *api.Outcome) *outcome.Failure {
 	// A failed task submits nothing, so an input that has submitted a task must not count as done.
 	// A failed task also does not know to which inputs its discarded files belong. In both cases
 	// the report gets no results. The farm then divides the batch, and its parts run again.
-	uncounted := x.attempt.Lost.Count > 0 && x.attempt.Work.Divisible && len(x.attempt.Work.Inputs) > 1
-	if !inJob || !x.subtasks.fromOthersThan(results.Failed) && !uncounted {
+	batchLosesFiles := x.attempt.Lost.Count > 0 && x.attempt.Work.Divisible && len(x.attempt.Work.Inputs) > 1
+	mustDivide := inJob && (x.subtasks.anyFromSuccessfulInput(results.Failed) || batchLosesFiles)
+	if !mustDivide {
 		x.Stored.FillPartial(o, results)
 	}
 	first := results.Failed[0]
@@ -78,18 +80,18 @@ func (x *execution) dependencies() (map[string]protocol.Dependency, error) {
 		return nil, nil
 	}
 	all := map[string]protocol.Dependency{}
-	for _, d := range x.attempt.Assign.After {
-		o := &api.Outcome{Value: d.Value}
-		if d.LargeResult != nil {
-			if err := x.download(d.LargeResult, o); err != nil {
-				return nil, fmt.Errorf("the result of task %s: %w", d.Task, err)
+	for _, dependency := range x.attempt.Assign.After {
+		o := &api.Outcome{Value: dependency.Value}
+		if dependency.LargeResult != nil {
+			if err := x.download(dependency.LargeResult, o); err != nil {
+				return nil, fmt.Errorf("the result of task %s: %w", dependency.Task, err)
 			}
 		}
-		encoded := d.Encoded
-		if len(o.Encoded) == 1 && len(o.Results) == 0 { // the results of a batch are encoded for a fold
+		encoded := dependency.Encoded
+		if len(o.Encoded) == 1 && len(o.Results) == 0 { // one value, and not the results of a batch
 			encoded = o.Encoded[0]
 		}
-		all[d.Task] = protocol.Dependency{JSON: o.Value, Type: d.ResultType, Missing: d.Missing, Encoded: encoded}
+		all[dependency.Task] = protocol.Dependency{JSON: o.Value, Type: dependency.ResultType, Missing: dependency.Missing, Encoded: encoded}
 	}
 	return all, nil
 }

@@ -24,8 +24,8 @@ type shortage struct {
 	logged             bool
 }
 
-// refuse records that a call cannot start.
-func (s *shortage) refuse(deployment, method string, lacksMemory bool) {
+// record notes that a call cannot start. After a pause, a new shortage begins.
+func (s *shortage) record(deployment, method string, lacksMemory bool) {
 	now := time.Now()
 	if now.Sub(s.last) > shortageTime {
 		*s = shortage{since: now}
@@ -34,15 +34,16 @@ func (s *shortage) refuse(deployment, method string, lacksMemory bool) {
 	s.deployment, s.method, s.lacksMemory = deployment, method, lacksMemory
 }
 
-func (s *shortage) lasts(now time.Time) bool {
+// isLasting reports whether the shortage goes on, and has lasted long enough for a report.
+func (s *shortage) isLasting(now time.Time) bool {
 	return now.Sub(s.last) <= shortageTime && s.last.Sub(s.since) >= shortageTime
 }
 
 // reportShortages tells the leader of the lasting shortages, and logs the new ones.
 func (e *Executor) reportShortages(now time.Time) {
 	var list []*api.SlotShortage
-	for _, s := range e.own {
-		if !s.shortage.lasts(now) {
+	for _, s := range e.deploymentSlots {
+		if !s.shortage.isLasting(now) {
 			continue
 		}
 		report, remedy := &api.SlotShortage{Deployment: s.shortage.deployment}, "raise ulimit -n"
@@ -63,11 +64,11 @@ func (e *Executor) reportShortages(now time.Time) {
 
 // largestMethod returns the method with the most memory, among the running calls and the waiting
 // one.
-func (s *ownSlots) largestMethod() (method string, callBytes int64) {
+func (s *deploymentSlots) largestMethod() (method string, callBytes int64) {
 	method = s.shortage.method
 	callBytes = s.peaks[method].callBytes()
 	for _, x := range s.calls {
-		if bytes := x.use.peak.callBytes(); bytes > callBytes {
+		if bytes := x.slot.peak.callBytes(); bytes > callBytes {
 			method, callBytes = x.request.Call, bytes
 		}
 	}

@@ -22,23 +22,23 @@ import (
 const (
 	// leastCallBytes is the least memory with which a call counts.
 	leastCallBytes = 8 << 20
-	// These calls can take 1/memoryPart of the worker's free memory. The rest is for calls that
+	// These calls can take 1/memoryDivisor of the worker's free memory. The rest is for calls that
 	// grow beyond their predecessors, and for the ordinary slots.
-	memoryPart = 2
+	memoryDivisor = 2
 	// peakTime is the least time for which the peak of a call counts for later calls.
 	peakTime = time.Minute
-	// After a probe has found a call asleep, the next trustedCalls calls of its method count as
-	// waiting from their start. A probe for each call would limit their rate. These calls only take
-	// processes that already exist.
-	trustedCalls = 32
+	// After a probe has found a call asleep, the next presumedWaitingCalls calls of its method
+	// count as waiting from their start. A probe for each call would limit their rate. These calls
+	// only take processes that already exist.
+	presumedWaitingCalls = 32
 )
 
-// ownSlots is the state of a deployment with slots.
-type ownSlots struct {
-	calls     []*execution
-	computing int            // calls that do not count as waiting
-	trusted   map[string]int // remaining calls that count as waiting from their start, by method
-	refused   bool           // a call has not started since the last probe, because others compute
+// deploymentSlots is the state of a deployment with slots.
+type deploymentSlots struct {
+	calls           []*execution
+	computing       int            // calls that do not count as waiting
+	presumedWaiting map[string]int // remaining calls that count as waiting from their start, by method
+	needsProbe      bool           // a call has not started since the last probe, because others compute
 
 	peaks     map[string]*peak // by method
 	peakSince time.Time
@@ -47,7 +47,7 @@ type ownSlots struct {
 
 // peak is the most memory that a call of a method has needed, in bytes.
 type peak struct {
-	recent  int64 // since ownSlots.peakSince
+	recent  int64 // since deploymentSlots.peakSince
 	earlier int64 // in the peakTime before
 }
 
@@ -64,9 +64,9 @@ func (p *peak) raise(bytes int64) { p.recent = max(p.recent, bytes) }
 // slotUse is the part of an execution that only a call in the slots of a deployment has. The
 // agent's lock guards it.
 type slotUse struct {
-	slots *ownSlots     // nil for other attempts, and after the end
-	waits bool          // it counts as waiting, and not as computing
-	cpu   time.Duration // of its process, when it was last seen to wait
+	slots *deploymentSlots // nil for other attempts, and after the end
+	waits bool             // it counts as waiting, and not as computing
+	cpu   time.Duration    // of its process, when it was last seen to wait
 
 	peak      *peak // of its method
 	resident  int64 // memory of its process, when it was last seen
@@ -86,29 +86,29 @@ func (u *slotUse) measure(resident int64) {
 // prepareInSlots is Prepare for a call in the slots of its deployment. It returns nil if the call
 // must wait.
 func (e *Executor) prepareInSlots(a *attempts.Attempt) agent.Execution {
-	name, method := a.Assign.Deployment, a.Work.Call
-	s := e.own[a.Assign.Pool]
-	if s == nil {
-		s = &ownSlots{trusted: map[string]int{}, peaks: map[string]*peak{}, peakSince: time.Now()}
-		e.own[a.Assign.Pool] = s
+	deployment, method := a.Assign.Deployment, a.Work.Call
+	slots := e.deploymentSlots[a.Assign.Pool]
+	if slots == nil {
+		slots = &deploymentSlots{presumedWaiting: map[string]int{}, peaks: map[string]*peak{}, peakSince: time.Now()}
+		e.deploymentSlots[a.Assign.Pool] = slots
 	}
-	isWarm := func(p *process) bool { return p.identity.isShared() && p.identity.deployment == name }
-	isTrusted := s.trusted[method] > 0 && slices.ContainsFunc(e.idle, isWarm)
-	if !isTrusted && s.computing >= e.cfg.Slots {
-		s.refused = true
+	isWarm := func(p *process) bool { return p.key.isShared() && p.key.deployment == deployment }
+	isPresumedWaiting := slots.presumedWaiting[method] > 0 && slices.ContainsFunc(e.idle, isWarm)
+	if !isPresumedWaiting && slots.computing >= e.cfg.Slots {
+		slots.needsProbe = true
 		e.planProbe()
 		return nil
 	}
-	if len(s.calls) > 0 && !e.holdsAnother(name, method, s) {
+	if len(slots.calls) > 0 && !e.hasRoomForCall(deployment, method, slots) {
 		return nil
 	}
-	if isTrusted {
-		s.trusted[method]--
+	if isPresumedWaiting {
+		slots.presumedWaiting[method]--
 	}
-	if s.peaks[method] == nil {
-		s.peaks[method] = &peak{}
+	if slots.peaks[method] == nil {
+		slots.peaks[method] = &peak{}
 	}
-	return &execution{Executor: e, use: slotUse{slots: s, waits: isTrusted, peak: s.peaks[method]}}
+	return &execution{Executor: e, slot: slotUse{slots: slots, waits: isPresumedWaiting, peak: slots.peaks[method]}}
 }
 
 // spareCapacity returns the number of processes and the memory that the calls in the slots of all
@@ -116,61 +116,62 @@ func (e *Executor) prepareInSlots(a *attempts.Attempt) agent.Execution {
 func (e *Executor) spareCapacity() (processes int, bytes int64) {
 	var calls int
 	var used int64
-	for _, s := range e.own {
+	for _, s := range e.deploymentSlots {
 		calls += len(s.calls)
 		for _, x := range s.calls {
-			used += x.use.bytes()
+			used += x.slot.bytes()
 		}
 	}
-	return e.slotProcesses - calls, e.Agent.PoolMemory(e.cfg.Limits.OverheadBytes, used)/memoryPart - used
+	return e.maxSlotProcesses - calls, e.Agent.PoolMemory(e.cfg.Limits.OverheadBytes, used)/memoryDivisor - used
 }
 
-// holdsAnother reports whether the worker has the memory and the files for one more call of a
+// hasRoomForCall reports whether the worker has the memory and the files for one more call of a
 // method. Otherwise it records the shortage.
-func (e *Executor) holdsAnother(name, method string, s *ownSlots) bool {
+func (e *Executor) hasRoomForCall(name, method string, s *deploymentSlots) bool {
 	processes, bytes := e.spareCapacity()
 	lacksMemory := bytes < s.peaks[method].callBytes()
 	if !lacksMemory && processes > 0 {
 		return true
 	}
-	s.shortage.refuse(name, method, lacksMemory)
+	s.shortage.record(name, method, lacksMemory)
 	return false
 }
 
-// takeSlot counts a call that has looked for a waiting process.
+// takeSlot counts a starting call in the slots of its deployment. The call must already have its
+// process from the pool, if it gets one.
 func (x *execution) takeSlot() {
-	s := x.use.slots
+	s := x.slot.slots
 	if s == nil {
 		return
 	}
 	s.calls = append(s.calls, x)
 	if x.process == nil {
-		x.use.waits = false // a call in a new process computes first
+		x.slot.waits = false // a call in a new process computes first
 		x.trimIdle()
 	} else {
-		x.use.cpu = x.process.cpu
-		x.use.resident = x.process.meter.Resident()
-		x.use.inherited = max(x.use.resident-x.process.meter.Fresh.Resident, 0)
-		x.process.sample.Memory = x.use.resident // the last sample belongs to an earlier call
+		x.slot.cpu = x.process.cpu
+		x.slot.resident = x.process.meter.Resident()
+		x.slot.inherited = max(x.slot.resident-x.process.meter.Fresh.Resident, 0)
+		x.process.sample.Memory = x.slot.resident // the last sample belongs to an earlier call
 	}
-	if !x.use.waits {
+	if !x.slot.waits {
 		s.computing++
 	}
 }
 
 // leaveSlot is the opposite of takeSlot.
 func (x *execution) leaveSlot() {
-	s := x.use.slots
+	s := x.slot.slots
 	if s == nil {
 		return
 	}
 	i := slices.Index(s.calls, x)
 	s.calls = slices.Delete(s.calls, i, i+1)
-	x.use.peak.raise(max(x.attempt.Usage.GetPeakMemory(), leastCallBytes))
-	if !x.use.waits {
+	x.slot.peak.raise(max(x.attempt.Usage.GetPeakMemory(), leastCallBytes))
+	if !x.slot.waits {
 		s.computing--
 	}
-	x.use = slotUse{}
+	x.slot = slotUse{}
 }
 
 // trimIdle ends the processes from the slots of deployments that have waited longest, until the
@@ -179,14 +180,14 @@ func (e *Executor) trimIdle() {
 	processes, bytes := e.spareCapacity()
 	left := 0
 	for _, p := range e.idle {
-		if p.inOwnSlot {
+		if p.inDeploymentSlot {
 			left++
 			bytes -= p.meter.Resident()
 		}
 	}
 	e.dropIdle(func(p *process) bool {
 		fits := left <= processes && bytes >= 0
-		if !p.inOwnSlot || fits || left == 1 {
+		if !p.inDeploymentSlot || fits || left == 1 {
 			return false
 		}
 		left--
@@ -195,12 +196,12 @@ func (e *Executor) trimIdle() {
 	})
 }
 
-// reviewSlots follows the memory and the processor time of the running calls, and forgets what is
-// old.
+// reviewSlots runs at each tick. It records the memory and the processor time of the running calls,
+// forgets old peaks, and trims the pool.
 func (e *Executor) reviewSlots(now time.Time) {
-	for name, s := range e.own {
+	for name, s := range e.deploymentSlots {
 		for _, x := range s.calls {
-			x.review()
+			x.reviewSlotUse()
 		}
 		if now.Sub(s.peakSince) < peakTime {
 			continue
@@ -208,7 +209,7 @@ func (e *Executor) reviewSlots(now time.Time) {
 		s.agePeaks()
 		s.peakSince = now
 		if len(s.peaks) == 0 {
-			delete(e.own, name)
+			delete(e.deploymentSlots, name)
 		}
 	}
 	e.trimIdle()
@@ -216,9 +217,9 @@ func (e *Executor) reviewSlots(now time.Time) {
 }
 
 // agePeaks begins the next peakTime, and forgets the methods that have had no call in the last one.
-func (s *ownSlots) agePeaks() {
+func (s *deploymentSlots) agePeaks() {
 	for _, x := range s.calls {
-		x.use.peak.raise(leastCallBytes) // a method with a running call stays
+		x.slot.peak.raise(leastCallBytes) // a method with a running call stays
 	}
 	for method, p := range s.peaks {
 		if p.recent == 0 {
@@ -228,18 +229,19 @@ func (s *ownSlots) agePeaks() {
 	}
 }
 
-// review records the last sample of a call. A call that has woken up counts as computing again.
-func (x *execution) review() {
+// reviewSlotUse records the last sample of a call. A call that has woken up counts as computing
+// again.
+func (x *execution) reviewSlotUse() {
 	const awakeCPU = 2 * time.Millisecond
-	p, s := x.process, x.use.slots
+	p, s := x.process, x.slot.slots
 	if p == nil {
 		return
 	}
 	if p.sample.Memory > 0 { // a new process has no sample yet
-		x.use.measure(p.sample.Memory)
+		x.slot.measure(p.sample.Memory)
 	}
-	if x.use.waits && p.sample.CPU-x.use.cpu > awakeCPU {
-		x.use.waits = false
+	if x.slot.waits && p.sample.CPU-x.slot.cpu > awakeCPU {
+		x.slot.waits = false
 		s.computing++
 	}
 }

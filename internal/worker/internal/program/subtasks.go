@@ -25,15 +25,19 @@ import (
 	"farm/internal/worker/internal/runner"
 )
 
+// A call submits subtasks and sends messages with frames. This file decodes and checks these
+// frames, and collects the subtasks for the report. The worker replies at once with the ID of a
+// subtask, but the farm creates the task only when it commits that report.
+
 // maxSubmitFrame is the greatest size of the description of a subtask, in bytes. JSON needs up to
-// six bytes for one.
+// six bytes to escape one byte.
 const maxSubmitFrame = 6*taskopts.MaxSubmissionBytes + 4<<10
 
 // maxMessageBytes is the greatest size of the arguments of all messages of one call together.
 const maxMessageBytes = 256 << 20
 
-// description is the content of a frame that submits a task.
-type description struct {
+// subtaskDescription is the content of a frame that submits a task.
+type subtaskDescription struct {
 	subtask.Task
 	protocol.Unsendable
 	protocol.Envelope
@@ -42,10 +46,10 @@ type description struct {
 // subtasks are the tasks that an attempt has submitted.
 type subtasks struct {
 	list          []*api.Submit
-	inputs        []int // for each of them, the index of the input whose call has submitted it
-	bytes         int
+	inputs        []int                             // for each of them, the index of the input whose call has submitted it
+	bytes         int                               // their encoded size, without the arguments of messages
 	argumentBytes int                               // of the messages
-	checking      time.Duration                     // that the checks of their source have taken
+	compileTime   time.Duration                     // that the calls of runCompileStep have taken
 	posted        [protocol.MaxPostArguments][]byte // the last argument of a post in each position
 	messageBindings
 
@@ -63,8 +67,8 @@ func (s *subtasks) all() []*api.Submit {
 	return append(s.earlier, s.list...)
 }
 
-// fromOthersThan reports whether an input that has not failed has submitted a task.
-func (s *subtasks) fromOthersThan(failed []outcome.InputError) bool {
+// anyFromSuccessfulInput reports whether an input that has not failed has submitted a task.
+func (s *subtasks) anyFromSuccessfulInput(failed []outcome.InputError) bool {
 	return slices.ContainsFunc(s.inputs, func(input int) bool {
 		return !slices.ContainsFunc(failed, func(e outcome.InputError) bool { return e.Index == input })
 	})
@@ -89,30 +93,31 @@ func (x *execution) submit(body []byte) (string, error) {
 	r, s := wire.NewReader(body), &x.subtasks
 	input, encoded := r.Uint(), r.Bytes()
 	refuse := func(err error) (string, error) {
-		return "", refusalOf(&namespace.SubmitError{Number: len(s.list) + 1, Err: err})
+		return "", abortErrorOf(&namespace.SubmitError{Number: len(s.list) + 1, Err: err})
 	}
-	var d description
+	var description subtaskDescription
 	switch {
 	case r.Done() != nil || input >= uint64(max(len(x.attempt.Work.Inputs), 1)):
 		return "", frame.ErrInvalid
 	case len(encoded) > maxSubmitFrame:
 		return refuse(subtask.TooLarge(0)) // 0: the size is unknown
-	case json.Unmarshal(encoded, &d) != nil:
+	case json.Unmarshal(encoded, &description) != nil:
 		return "", frame.ErrInvalid
-	case d.Reason != "": // the program could not encode the task as JSON
-		return refuse(errors.New(d.Reason))
+	case description.Reason != "": // the program could not encode the task as JSON
+		return refuse(errors.New(description.Reason))
 	}
-	return x.accept(&d.Task, d.Envelope, int(input))
+	return x.acceptSubtask(&description.Task, description.Envelope, int(input))
 }
 
-// send is submit for a message.
+// send is like submit for a message. The body has the index of the input and a nested record with
+// the namespace, the call, the encoded arguments and any options.
 func (x *execution) send(body []byte) (string, error) {
 	outer, s := wire.NewReader(body), &x.subtasks
 	input, r := outer.Uint(), wire.NewReader(outer.Bytes())
-	t := subtask.Task{Namespace: r.String(), Call: r.String(), Encoded: [][]byte{}}
+	task := subtask.Task{Namespace: r.String(), Call: r.String(), Encoded: [][]byte{}}
 	count := r.Count()
 	for range min(count, namespace.DefaultMaxInputs) {
-		t.Encoded = append(t.Encoded, r.Bytes())
+		task.Encoded = append(task.Encoded, r.Bytes())
 	}
 	var options []byte
 	if len(r.Rest()) > 0 {
@@ -121,37 +126,38 @@ func (x *execution) send(body []byte) (string, error) {
 	switch {
 	case count > namespace.DefaultMaxInputs:
 		err := &namespace.LimitError{What: "arguments of a message", Limit: namespace.DefaultMaxInputs, Got: int64(count)}
-		return "", refusalOf(&namespace.SubmitError{Number: len(s.list) + 1, Err: err})
+		return "", abortErrorOf(&namespace.SubmitError{Number: len(s.list) + 1, Err: err})
 	case outer.Done() != nil || r.Done() != nil || input != 0:
 		return "", frame.ErrInvalid
 	}
-	return x.acceptMessage(&t, options)
+	return x.acceptMessage(&task, options)
 }
 
-// acceptMessage is accept for a message. The options are as in addOptions.
-func (x *execution) acceptMessage(t *subtask.Task, options []byte) (string, error) {
-	s, size := &x.subtasks, sizeOf(t.Encoded)
+// acceptMessage is acceptSubtask for a message. The options are as in addOptions.
+func (x *execution) acceptMessage(task *subtask.Task, options []byte) (string, error) {
+	s, size := &x.subtasks, sizeOf(task.Encoded)
 	s.argumentBytes += size
-	var err error
-	switch {
-	case t.Namespace == "" || t.Call == "" || !utf8.ValidString(t.Namespace) || !utf8.ValidString(t.Call):
-		err = errors.New("a message needs the names of a namespace, and of a method or function")
-	case size > protocol.MaxArguments:
-		err = &namespace.LimitError{What: "bytes of a message", Limit: protocol.MaxArguments, Got: int64(size)}
-	case s.argumentBytes > maxMessageBytes:
-		err = &namespace.LimitError{What: "bytes of the messages of a task", Limit: maxMessageBytes, Got: int64(s.argumentBytes)}
-	default:
-		t.Inputs = make([]string, len(t.Encoded))
-		var envelope protocol.Envelope
-		if err = addOptions(t, &envelope, options); err == nil {
-			return x.accept(t, envelope, 0)
-		}
+	refuse := func(err error) (string, error) {
+		return "", abortErrorOf(&namespace.SubmitError{Number: len(s.list) + 1, Err: err})
 	}
-	return "", refusalOf(&namespace.SubmitError{Number: len(s.list) + 1, Err: err})
+	switch {
+	case task.Namespace == "" || task.Call == "" || !utf8.ValidString(task.Namespace) || !utf8.ValidString(task.Call):
+		return refuse(errors.New("a message needs the names of a namespace, and of a method or function"))
+	case size > protocol.MaxArguments:
+		return refuse(&namespace.LimitError{What: "bytes of a message", Limit: protocol.MaxArguments, Got: int64(size)})
+	case s.argumentBytes > maxMessageBytes:
+		return refuse(&namespace.LimitError{What: "bytes of the messages of a task", Limit: maxMessageBytes, Got: int64(s.argumentBytes)})
+	}
+	task.Inputs = make([]string, len(task.Encoded)) // an empty input for each argument
+	var envelope protocol.Envelope
+	if err := addOptions(task, &envelope, options); err != nil {
+		return refuse(err)
+	}
+	return x.acceptSubtask(task, envelope, 0)
 }
 
-// addOptions gives a message the options and the envelope in the description of a task, which can
-// be empty.
+// addOptions decodes the options of a message, which are empty or the JSON of a subtaskDescription,
+// into the message and its envelope.
 func addOptions(message *subtask.Task, envelope *protocol.Envelope, options []byte) error {
 	switch {
 	case len(options) == 0:
@@ -159,16 +165,16 @@ func addOptions(message *subtask.Task, envelope *protocol.Envelope, options []by
 	case len(options) > maxSubmitFrame:
 		return subtask.TooLarge(0)
 	}
-	var t description
-	if err := json.Unmarshal(options, &t); err != nil {
+	var description subtaskDescription
+	if err := json.Unmarshal(options, &description); err != nil {
 		return err
 	}
-	hasWork := t.Source+t.Engine+t.Handler+t.Input != "" || len(t.Inputs)+len(t.Files) > 0
-	if hasWork || t.InJob {
+	hasWork := description.Source+description.Engine+description.Handler+description.Input != "" || len(description.Inputs)+len(description.Files) > 0
+	if hasWork || description.InJob {
 		return errors.New("a message has arguments, but no Source, Engine, Handler, Input, Inputs, Files or InJob")
 	}
-	message.ID, message.Args, message.Values = t.ID, t.Args, t.Values
-	*envelope = t.Envelope
+	message.ID, message.Args, message.Values = description.ID, description.Args, description.Values
+	*envelope = description.Envelope
 	return nil
 }
 
@@ -179,83 +185,88 @@ func sizeOf(arguments [][]byte) (size int) {
 	return size
 }
 
-// accept checks a subtask of an input, adds it, and returns its ID.
-func (x *execution) accept(t *subtask.Task, envelope protocol.Envelope, input int) (string, error) {
+// acceptSubtask checks a subtask of an input, adds it, and returns its ID.
+func (x *execution) acceptSubtask(task *subtask.Task, envelope protocol.Envelope, input int) (string, error) {
 	s := &x.subtasks
 	var request *api.Submit
 	var total int
 	submitter := subtask.Submitter{ID: cmp.Or(s.directMessage, x.attempt.Task), Job: x.request.Job, Program: true, Limits: namespace.Limits{}.WithDefaults(),
 		Base: x.attempt.Assign.SubtaskBase, Submitted: len(s.list), CheckSource: x.checkSource}
+	// Check calls SizeWith for the size of all subtasks with this one. That size needs the finished
+	// request, so SizeWith also builds the request.
 	submitter.SizeWith = func(next *namespace.Submission) (_ int, err error) {
 		request, err = subtask.Request(next)
 		if err != nil {
 			return 0, err
 		}
-		if submitter.CallsProgram(t) {
+		if submitter.CallsProgram(task) {
 			x.addProgram(request)
 		}
-		if t.Encoded != nil { // a message
+		if task.Encoded != nil { // a message
 			request.Needs = kinds.WithLevel(request.Needs, kinds.ArgumentsLevel)
 		}
-		total = s.bytes + proto.Size(request) - sizeOf(t.Encoded) // the arguments of a message can travel apart
+		total = s.bytes + proto.Size(request) - sizeOf(task.Encoded) // the arguments of a message can travel apart
 		return total, nil
 	}
-	accepted, refused := submitter.Check(t)
+	accepted, refused := submitter.Check(task)
 	if refused != nil {
-		return "", refusalOf(refused)
+		return "", abortErrorOf(refused)
 	}
 	request.Id = accepted.ID
-	s.list, s.inputs, s.bytes = append(s.list, request), append(s.inputs, input), total
+	s.list = append(s.list, request)
+	s.inputs = append(s.inputs, input)
+	s.bytes = total
 	return request.Id, x.recordEnvelope(request, envelope)
 }
 
 // addProgram makes a subtask a call of the attempt's program, with the same shared files and
-// grants.
-func (x *execution) addProgram(m *api.Submit) {
-	m.Kind = string(kinds.Program)
-	m.Needs = slices.Sorted(slices.Values(slices.Concat(m.Needs, x.attempt.Assign.Grants)))
-	m.Work.FileAttributes = x.attempt.Work.FileAttributes
-	if m.Work.FileAttributes && x.attached.Shared != nil {
-		m.Needs = kinds.WithLevel(m.Needs, kinds.AttributesLevel)
+// grants. Each feature that the subtask uses adds a level to its needs, which keeps it away from
+// workers of earlier releases.
+func (x *execution) addProgram(request *api.Submit) {
+	request.Kind = string(kinds.Program)
+	request.Needs = slices.Sorted(slices.Values(slices.Concat(request.Needs, x.attempt.Assign.Grants)))
+	request.Work.FileAttributes = x.attempt.Work.FileAttributes
+	if request.Work.FileAttributes && x.attached.Shared != nil {
+		request.Needs = kinds.WithLevel(request.Needs, kinds.AttributesLevel)
 	}
 	shared := x.attached.Shared
 	if shared.GetSize() > bundle.MaxSmallBytes {
-		m.Needs = kinds.WithLevel(m.Needs, kinds.LargeFilesLevel)
+		request.Needs = kinds.WithLevel(request.Needs, kinds.LargeFilesLevel)
 		shared = nil // the farm adds those of the parent; their manifest would fill the report
 	}
-	if m.Namespace != "" { // a method
-		m.Needs = kinds.WithLevel(m.Needs, kinds.MethodsLevel)
+	if request.Namespace != "" { // a method
+		request.Needs = kinds.WithLevel(request.Needs, kinds.MethodsLevel)
 	}
-	if m.Work.IsMessage { // the farm adds the attachments of the parent
+	if request.Work.IsMessage { // the farm adds the attachments of the parent
 		return
 	}
-	if m.Job == "" { // a subtask outside a job
-		m.Attached = &api.Attachments{Program: x.attached.Program, Shared: shared}
-		m.Leftovers = x.attempt.Leftovers()
+	if request.Job == "" { // a subtask outside a job
+		request.Attached = &api.Attachments{Program: x.attached.Program, Shared: shared}
+		request.Leftovers = x.attempt.Leftovers()
 		return
 	}
-	m.Work.KeepFiles = x.attempt.JobSpec.GetKeepFiles()
+	request.Work.KeepFiles = x.attempt.JobSpec.GetKeepFiles()
 	if x.attempt.JobSpec.GetKeepFailedFiles() {
-		m.Work.KeepFailedFiles = true
-		m.Needs = kinds.WithLevel(m.Needs, kinds.FailedFilesLevel)
+		request.Work.KeepFailedFiles = true
+		request.Needs = kinds.WithLevel(request.Needs, kinds.FailedFilesLevel)
 	}
-	m.Work.Call = cmp.Or(m.Work.Call, x.attempt.JobSpec.GetCall())
+	request.Work.Call = cmp.Or(request.Work.Call, x.attempt.JobSpec.GetCall())
 }
 
 // checkSource checks the source of a subtask.
 func (x *execution) checkSource(s *namespace.Submission) error {
-	return x.check(func(ctx context.Context) error { return x.cfg.CheckSource(ctx, s) })
+	return x.runCompileStep(func(ctx context.Context) error { return x.cfg.CheckSource(ctx, s) })
 }
 
-// check runs a step of the compiler. The program waits meanwhile, so the time does not count
-// towards its timeout. All checks of an attempt share a limit of their own.
-func (x *execution) check(step func(context.Context) error) error {
+// runCompileStep runs a step of the compiler. The program waits meanwhile, so the time does not
+// count towards its timeout. All checks of an attempt share a limit of their own.
+func (x *execution) runCompileStep(step func(context.Context) error) error {
 	limit, began := max(x.timeout, x.cfg.Limits.StartTimeout), time.Now()
-	ctx, cancel := context.WithTimeout(x.ctx, limit-x.subtasks.checking)
+	ctx, cancel := context.WithTimeout(x.ctx, limit-x.subtasks.compileTime)
 	defer cancel()
 	err := step(ctx)
 	took := time.Since(began)
-	x.subtasks.checking += took
+	x.subtasks.compileTime += took
 	x.process.link.Extend(took)
 	switch {
 	case err == nil, runner.Blame(err) != nil:
@@ -263,19 +274,19 @@ func (x *execution) check(step func(context.Context) error) error {
 	case errors.Is(err, context.DeadlineExceeded):
 		return runner.TaskError{Failure: &outcome.Failure{Kind: outcome.Timeout, Message: fmt.Sprintf("the check of the source has not ended after %v", limit)}}
 	}
-	return &refusal{err: err}
+	return &abortError{err: err}
 }
 
-// refusalOf returns the end of the exchange for a subtask that was not accepted.
-func refusalOf(e *namespace.SubmitError) *refusal {
-	if r, ok := errors.AsType[*refusal](e); ok { // the worker could not check it
+// abortErrorOf returns the error that ends the exchange after a subtask that was not accepted.
+func abortErrorOf(submitErr *namespace.SubmitError) *abortError {
+	if r, ok := errors.AsType[*abortError](submitErr); ok { // the worker could not check it
 		return r
 	}
-	f := &outcome.Failure{Kind: outcome.Invalid, Message: e.Error(), Permanent: true}
-	if cause := runner.Blame(e); cause != nil {
-		f.Kind, f.Permanent = cause.Kind, cause.Permanent
-	} else if _, ok := errors.AsType[*namespace.LimitError](e); ok {
-		f.Kind = outcome.Limit
+	failure := &outcome.Failure{Kind: outcome.Invalid, Message: submitErr.Error(), Permanent: true}
+	if cause := runner.Blame(submitErr); cause != nil {
+		failure.Kind, failure.Permanent = cause.Kind, cause.Permanent
+	} else if _, ok := errors.AsType[*namespace.LimitError](submitErr); ok {
+		failure.Kind = outcome.Limit
 	}
-	return &refusal{failure: f}
+	return &abortError{failure: failure}
 }

@@ -15,9 +15,9 @@ import (
 // A loop commits only at the end of a store interval. Until then, the changes of a namespace are
 // its working copy, and a process can skip the search for changes after a call. It is then the
 // stateful process of that working copy: its fields differ from receiver.held, although it would
-// pass findLacking. So process.keeps hides it from every search of the pool. Only an attempt for
-// which the tracker names this very process can take it, and that attempt can take no other
-// process.
+// pass findLacking. So process.isStateful hides it from every search of the pool. Only an attempt
+// for which the agent's attempts.Tracker names this very process can take it, and that attempt can
+// take no other process.
 //
 // If the attempt stores, or needs another process, the stateful process encodes its fields instead
 // of running it. The process is then an ordinary one again, and the attempt starts once more.
@@ -29,7 +29,7 @@ import (
 // workingCopyCall is the part of a methodCall that concerns the working copy.
 type workingCopyCall struct {
 	hasStatefulProcess bool // the items lack changes, so no other process may run the call
-	mayKeep            bool
+	mayKeep            bool // the process may keep its changes without encoding them
 	collects           bool // the process collects its garbage after the call, and measures itself
 	encodes            bool // the stateful process encodes, and runs no method
 	kept               bool // the method has succeeded, and the process has not encoded its changes
@@ -38,16 +38,16 @@ type workingCopyCall struct {
 // takeStatefulProcess removes the process of the attempt's working copy from the pool. It returns
 // nil if that process has ended. The caller must hold the lock.
 func (x *execution) takeStatefulProcess() *process {
-	m := x.method
-	m.hasStatefulProcess = true
+	call := x.method
+	call.hasStatefulProcess = true
 	p, _ := x.attempt.StatefulProcess().(*process)
 	i := slices.Index(x.idle, p)
 	if i < 0 {
 		return nil
 	}
 	x.idle = slices.Delete(x.idle, i, i+1)
-	suits := p.identity == x.identity && !subprocess.Outgrows(p.heldBytes, m.storedBytes)
-	m.encodes = !suits || !x.attempt.MayKeep()
+	suits := p.key == x.key && !subprocess.Outgrows(p.heldBytes, call.storedBytes)
+	call.encodes = !suits || !x.attempt.MayKeep()
 	return p
 }
 
@@ -62,33 +62,33 @@ func (x *execution) planKeeping() {
 	x.method.collects = x.method.mayKeep && x.Agent.MustCollect(x.attempt.Attempt)
 }
 
-// hasPlaceForStatefulProcess reports whether the pool has room for a further stateful process,
-// because the end of a process costs all rounds since the last store. The tracker limits their
-// memory. The caller must hold the lock.
+// hasPlaceForStatefulProcess reports whether the pool has room for a further stateful process.
+// Its eviction from a full pool would cost all rounds since the last store. The tracker limits
+// their memory. The caller must hold the lock.
 func (x *execution) hasPlaceForStatefulProcess() bool {
-	places := x.receivers // the places for processes with a namespace
+	places := x.receiverPlaces // the places for processes with a namespace
 	if x.attempt.Namespace.IsLargeWorkingCopy() || x.Agent.HasRoomForStatefulProcess() {
-		places += x.contexts.places
+		places += x.contexts.extraPlaces
 	}
 	for _, other := range x.idle {
-		if other.keeps {
+		if other.isStateful {
 			places--
 		}
 	}
-	return places > 0 && x.identity.deployment == ""
+	return places > 0 && x.key.deployment == ""
 }
 
 // servesStoreIntervals reports whether a waiting process keeps a working copy, or will keep the
 // next one of its namespace. Only the tracker ends such a process for its memory. The caller must
 // hold the lock.
 func (p *process) servesStoreIntervals() bool {
-	return p.keeps || (p.receiver != nil && p.receiver.namespace.AwaitsWorkingCopy())
+	return p.isStateful || (p.receiver != nil && p.receiver.namespace.AwaitsWorkingCopy())
 }
 
 // isAbandoned reports whether a waiting process has run rounds that are dropped, or keeps changes
 // that no task will ask for. The caller must hold the lock.
 func (p *process) isAbandoned() bool {
-	return p.workingCopy.IsDropped() || (p.keeps && !p.receiver.namespace.IsKeptBy(p))
+	return p.workingCopy.IsDropped() || (p.isStateful && !p.receiver.namespace.IsKeptBy(p))
 }
 
 // joinWorkingCopy ties a process to the working copy of its ended attempt. It reports whether the
@@ -104,27 +104,27 @@ func (x *execution) joinWorkingCopy(p *process, applied bool) bool {
 
 // planWorkingCopy sets the fields of a request that let the process keep or encode its changes.
 func (c *exchange) planWorkingCopy() error {
-	m, request := c.method, c.request.Method
-	if m.hasStatefulProcess && !request.Current { // loading would overwrite a part of the working copy
-		return &refusal{err: runner.WorkingCopyLost(runner.StatefulProcessEnded)}
+	call, request := c.method, c.request.Method
+	if call.hasStatefulProcess && !request.Current { // loading would overwrite a part of the working copy
+		return &abortError{err: runner.WorkingCopyLost(runner.StatefulProcessEnded)}
 	}
-	m.kept = false
-	request.Encode = m.encodes
-	request.Keep = m.mayKeep && c.canKeep
-	request.Collect = request.Keep && m.collects
+	call.kept = false
+	request.Encode = call.encodes
+	request.Keep = call.mayKeep && c.canKeep
+	request.Collect = request.Keep && call.collects
 	return nil
 }
 
-// checkKeeping runs after the fields have been bound for a call. New declarations need a report
-// with their variables. The request has already told the process to keep its changes, so the call
-// begins again in another one.
+// checkKeeping runs after the fields have been bound for a call. New declarations must be reported
+// together with their variables, so such a call cannot keep its changes. If the request has already
+// told the process to keep them, the call begins again in another process.
 func (c *exchange) checkKeeping() error {
 	request, binding := c.request.Method, c.receiver.binding
 	precedesCall := !request.Current && c.method.binds == 1
 	declares := len(binding.Put)+len(binding.Delete)+len(binding.New) > 0
 	if request.Keep && precedesCall && declares {
 		c.method.mayKeep = false
-		return &refusal{err: errStale}
+		return &abortError{err: errRetryInNewProcess}
 	}
 	return nil
 }
@@ -132,34 +132,35 @@ func (c *exchange) checkKeeping() error {
 // encodeWorkingCopy lets the stateful process encode its changes, and gives them to the tracker. It
 // ends the attempt unless it returns an error.
 func (x *execution) encodeWorkingCopy() error {
-	p, m := x.process, x.method
-	x.identity = p.identity
-	x.memory = x.memoryOf(p.identity)
+	p, call := x.process, x.method
+	x.key = p.key
+	x.memory = x.memoryOf(p.key)
 	x.request.Inputs, x.request.Method.Arguments = nil, nil
-	tidy := p.tidy
-	f, err := x.useProcess()
+	folderUnchanged := p.folderUnchanged // encoding runs no call, so its response must not change this
+	failure, err := x.useProcess()
 	switch {
-	case errors.Is(err, errStale) || p.killed:
+	case errors.Is(err, errRetryInNewProcess) || p.killedFromOutside:
 		return runner.WorkingCopyLost(runner.StatefulProcessEnded)
 	case headroom.IsRefusal(err):
 		return err
 	case err != nil:
 		return runner.WorkingCopyLost(runner.StatefulProcessFailed + err.Error())
-	case f != nil:
-		return runner.WorkingCopyLost(runner.StatefulProcessFailed + f.Text())
-	case !m.succeeded:
+	case failure != nil:
+		return runner.WorkingCopyLost(runner.StatefulProcessFailed + failure.Text())
+	case !call.succeeded:
 		return runner.WorkingCopyLost(runner.StatefulProcessFailed + x.results.Failed[0].Message)
 	}
-	changes := m.changes(p.receiver)
+	changes := call.changes(p.receiver)
 	changes.SplitLarge()
-	m.holdChanges(p.receiver, changes)
-	p.tidy = tidy
+	call.holdChanges(p.receiver, changes)
+	p.folderUnchanged = folderUnchanged
 	if !p.prepareForPool() {
 		x.dropProcess()
 	}
 	x.Agent.Lock()
 	defer x.Agent.Unlock()
-	stays, applied := x.detach() != nil, x.attempt.State == attempts.Running
+	stays := x.detach() != nil
+	applied := x.attempt.State == attempts.Running
 	x.leaveSlot()
 	x.attempt.Encoded(p, changes)
 	if stays {
@@ -169,14 +170,15 @@ func (x *execution) encodeWorkingCopy() error {
 	return nil
 }
 
-// asLoss returns the error with which an attempt ends, given the result of callAll. In a store
+// checkLoss returns the error with which an attempt ends, given the result of callAll. In a store
 // interval, the loop repeats its rounds after a fault that an ordinary round would not have had.
-func (x *execution) asLoss(f *outcome.Failure, err error) error {
+func (x *execution) checkLoss(failure *outcome.Failure, err error) error {
 	switch {
-	case x.method == nil || f == nil || x.ctx.Err() != nil: // no loss: err decides
-	case x.process != nil && x.process.killed:
-		return cmp.Or(err, x.attempt.KilledInLoop(f))
-	case x.method.hasStatefulProcess && f.Kind == outcome.Memory:
+	case x.method == nil || failure == nil || x.ctx.Err() != nil:
+		return err
+	case x.process != nil && x.process.killedFromOutside:
+		return cmp.Or(err, x.attempt.KilledInLoop(failure))
+	case x.method.hasStatefulProcess && failure.Kind == outcome.Memory:
 		return runner.WorkingCopyLost(runner.StatefulProcessOutgrown)
 	}
 	return err

@@ -40,8 +40,8 @@ type Attempt struct {
 	// The agent's lock guards these fields.
 	process    Process // nil unless the attempt is watched
 	output     *subprocess.Output
-	countedCPU time.Duration // processor time of the process up to which the use of the worker has it
-	held       bool          // its code has ended, and a drain waits for its report
+	countedCPU time.Duration // the part of the process's processor time that is already counted
+	holdsDrain bool          // its code has ended, so a draining worker waits for its report
 }
 
 // Process is a process, or a tree of processes, that runs an attempt.
@@ -54,47 +54,51 @@ type Process interface {
 
 // Watch lets each tick measure a process and send its output. cpuBefore is the processor time that
 // the process has used for other attempts. The caller must hold the lock.
-func (r *Attempt) Watch(p Process, output *subprocess.Output, cpuBefore time.Duration) {
-	r.process, r.output, r.countedCPU = p, output, cpuBefore
-	r.unhold() // its code goes on in another process
+func (a *Attempt) Watch(p Process, output *subprocess.Output, cpuBefore time.Duration) {
+	a.process, a.output = p, output
+	a.countedCPU = cpuBefore
+	a.releaseDrain() // its code goes on in another process
 }
 
 // Unwatch ends Watch. cpu is the final result of Process.Sample. The caller must hold the lock.
-func (r *Attempt) Unwatch(cpu time.Duration) {
-	r.countCPU(cpu)
-	r.process, r.output = nil, nil
+func (a *Attempt) Unwatch(cpu time.Duration) {
+	a.countCPU(cpu)
+	a.process, a.output = nil, nil
 }
 
 // countCPU adds the processor time of the process up to the given total to the use of the worker.
-func (r *Attempt) countCPU(total time.Duration) {
-	r.base.usedCPU += max(total-r.countedCPU, 0)
-	r.countedCPU = max(total, r.countedCPU)
+func (a *Attempt) countCPU(total time.Duration) {
+	a.base.usedCPU += max(total-a.countedCPU, 0)
+	a.countedCPU = max(total, a.countedCPU)
 }
 
 // Timeout returns the timeout of the task, or the given default if it has none.
-func (r *Attempt) Timeout(usual time.Duration) time.Duration {
-	return cmp.Or(time.Duration(max(r.Assign.Timeout, 0)), usual)
+func (a *Attempt) Timeout(fallback time.Duration) time.Duration {
+	return cmp.Or(time.Duration(max(a.Assign.Timeout, 0)), fallback)
 }
 
 // NumberForCode returns the number of the attempt as its code sees it. If the task comes from a
 // divided batch, the attempts of that batch do not count.
-func (r *Attempt) NumberForCode() uint32 { return r.Number - min(r.Work.DividedAfter, r.Number-1) }
+func (a *Attempt) NumberForCode() uint32 {
+	batchAttempts := min(a.Work.DividedAfter, a.Number-1)
+	return a.Number - batchAttempts
+}
 
 // SharedFiles returns the bundle that the task or its job shares, or nil.
-func (r *Attempt) SharedFiles() *api.Manifest {
-	return cmp.Or(r.Assign.GetAttached().GetShared(), r.JobSpec.GetAttached().GetShared())
+func (a *Attempt) SharedFiles() *api.Manifest {
+	return cmp.Or(a.Assign.GetAttached().GetShared(), a.JobSpec.GetAttached().GetShared())
 }
 
 // SendProgress passes the body of a child's frame of progress to the leader. It returns an error
 // for an invalid body.
-func (r *Attempt) SendProgress(body []byte) error {
+func (a *Attempt) SendProgress(body []byte) error {
 	in := wire.NewReader(body)
-	progress := &api.Progress{Task: r.Task, Attempt: r.Number, Done: in.Int(), Total: in.Int()}
+	progress := &api.Progress{Task: a.Task, Attempt: a.Number, Done: in.Int(), Total: in.Int()}
 	if err := in.Done(); err != nil {
 		return err
 	}
-	if !r.OnFastPath { // otherwise the leader does not know the attempt
-		r.base.Agent.Progress(progress)
+	if !a.OnFastPath { // otherwise the leader does not know the attempt
+		a.base.Agent.Progress(progress)
 	}
 	return nil
 }
@@ -102,29 +106,29 @@ func (r *Attempt) SendProgress(body []byte) error {
 // End frees the slot of the attempt, and passes its report to the agent. If the report is empty,
 // the task goes back to the farm, which costs no retry. The caller must hold the lock, and then
 // call Agent.Dispatch.
-func (r *Attempt) End(report attempts.Report) {
-	r.leave()
+func (a *Attempt) End(report attempts.Report) {
+	a.unregister()
 	if report.Complete == nil {
-		r.base.Agent.Return(r.Attempt)
+		a.base.Agent.Return(a.Attempt)
 		return
 	}
-	r.base.Agent.Finish(r.Attempt, report)
+	a.base.Agent.Finish(a.Attempt, report)
 }
 
 // Unstart is like End, but lets the attempt wait for a slot again. Its code must not have begun,
 // and it must not have been discarded.
-func (r *Attempt) Unstart() {
-	r.leave()
-	r.base.Agent.Unstart(r.Attempt)
+func (a *Attempt) Unstart() {
+	a.unregister()
+	a.base.Agent.Unstart(a.Attempt)
 }
 
-// leave is the opposite of Base.Begin.
-func (r *Attempt) leave() {
-	b := r.base
-	i := slices.Index(b.running, r)
+// unregister is the opposite of Base.Begin.
+func (a *Attempt) unregister() {
+	b := a.base
+	i := slices.Index(b.running, a)
 	b.running = slices.Delete(b.running, i, i+1)
-	if r.Grant.Memory > 0 {
-		b.withMemory--
+	if a.Grant.Memory > 0 {
+		b.bookingAttempts--
 	}
-	r.unhold()
+	a.releaseDrain()
 }

@@ -24,7 +24,8 @@ type Shared struct {
 	Log    *slog.Logger
 	Stored outcome.Limits  // what the farm stores of an outcome
 	Budget *outcome.Budget // memory for large results
-	// SlowSender is the least wait of Attempt.CheckSignals. It lets tests send signals at any pace.
+	// SlowSender is the least time for which Attempt.CheckSignals waits for a signal. It lets tests
+	// send signals at any pace.
 	SlowSender time.Duration
 	// OneAttempt means that the worker ends after one attempt, and so cannot count the faults of a
 	// task.
@@ -34,20 +35,20 @@ type Shared struct {
 // Base keeps the running attempts of one executor, and measures them.
 type Base struct {
 	Shared
-	kind       kinds.Name
-	goroutines sync.WaitGroup
-	doubts     doubts // counts the faults that may be passing or lasting
-	nodes      credential.NodeMemos
+	kind           kinds.Name
+	goroutines     sync.WaitGroup
+	doubtfulFaults doubtfulFaults // counts the faults that may be passing or lasting
+	nodes          credential.NodeMemos
 
 	witnessMu sync.Mutex
 	witness   *sandbox.Witness // nil before the first use
 
 	// The agent's lock guards the fields below.
-	running    []*Attempt
-	closing    bool
-	withMemory int           // running attempts that have asked for memory
-	usedCPU    time.Duration // processor time of attempts since usedSince
-	usedSince  time.Time
+	running         []*Attempt
+	closing         bool
+	bookingAttempts int           // running attempts that have asked for memory
+	usedCPU         time.Duration // processor time of attempts since usedSince
+	usedSince       time.Time
 }
 
 // New returns the base for the executor of a kind.
@@ -56,12 +57,13 @@ func New(kind kinds.Name, shared Shared) *Base { return &Base{Shared: shared, ki
 // Kind implements agent.Executor.
 func (b *Base) Kind() kinds.Name { return b.kind }
 
-// Begin fills r for an attempt that the agent starts in x. The caller must hold the lock.
-func (b *Base) Begin(r *Attempt, a *attempts.Attempt, x attempts.Execution) {
-	*r = Attempt{Attempt: a, Grant: b.Agent.Granted(a), base: b, execution: x}
-	b.running = append(b.running, r)
-	if r.Grant.Memory > 0 {
-		b.withMemory++
+// Begin initializes the Attempt for an assignment that the agent starts, and counts it as running.
+// If Close comes first, it discards the execution. The caller must hold the lock.
+func (b *Base) Begin(attempt *Attempt, assigned *attempts.Attempt, execution attempts.Execution) {
+	*attempt = Attempt{Attempt: assigned, Grant: b.Agent.Granted(assigned), base: b, execution: execution}
+	b.running = append(b.running, attempt)
+	if attempt.Grant.Memory > 0 {
+		b.bookingAttempts++
 	}
 }
 
@@ -70,7 +72,7 @@ func (b *Base) Go(f func()) { b.goroutines.Go(f) }
 
 // MemoryIsBooked reports whether a running attempt has asked for memory. Idle processes must then
 // leave it free. The caller must hold the lock.
-func (b *Base) MemoryIsBooked() bool { return b.withMemory > 0 }
+func (b *Base) MemoryIsBooked() bool { return b.bookingAttempts > 0 }
 
 // Tick implements agent.Service. It measures the watched processes, and sends their new output. It
 // passes their use to the agent once in each useInterval.
@@ -79,22 +81,22 @@ func (b *Base) Tick(now time.Time) {
 	var memory int64
 	var booked attempts.BookedUse
 	b.Agent.Lock()
-	for _, r := range b.running {
-		if r.process == nil {
+	for _, attempt := range b.running {
+		if attempt.process == nil {
 			continue
 		}
-		cpu, held := r.process.Sample()
-		r.countCPU(cpu)
-		memory += held
-		if r.Grant.Memory > 0 {
-			booked.Add(r.Attempt, r.Grant.Memory, held)
+		cpu, resident := attempt.process.Sample()
+		attempt.countCPU(cpu)
+		memory += resident
+		if attempt.Grant.Memory > 0 {
+			booked.Add(attempt.Attempt, attempt.Grant.Memory, resident)
 		}
-		outputs = append(outputs, r.output)
+		outputs = append(outputs, attempt.output)
 	}
 	b.Agent.SetBookedUse(b.kind, booked)
-	if passed := now.Sub(b.usedSince); passed >= useInterval {
+	if elapsed := now.Sub(b.usedSince); elapsed >= useInterval {
 		// The unit is a thousandth of a processor.
-		b.Agent.SetUseOf(b.kind, uint32(1000*b.usedCPU/passed), memory)
+		b.Agent.SetUseOf(b.kind, uint32(1000*b.usedCPU/elapsed), memory)
 		b.usedCPU, b.usedSince = 0, now
 	}
 	b.Agent.Unlock()
@@ -112,8 +114,8 @@ func (b *Base) Closing() bool { return b.closing }
 func (b *Base) Close(endIdle func()) {
 	b.Agent.Lock()
 	b.closing = true
-	for _, r := range b.running {
-		r.execution.Discard()
+	for _, attempt := range b.running {
+		attempt.execution.Discard()
 	}
 	if endIdle != nil {
 		endIdle()

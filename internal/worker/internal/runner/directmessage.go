@@ -10,17 +10,17 @@ const (
 	maxFurtherBytes = 1 << 20
 )
 
-// NextDirectMessages returns the direct messages at the beginning of Further that can run in the
-// same exchange as the attempt. The function suits reports whether the process can run a call. The
-// caller must hold the lock, also while it uses the result.
-func (r *Attempt) NextDirectMessages(suits func(call string) bool) []superstep.DirectMessage {
+// NextDirectMessages returns the direct messages that can run in the same exchange as the attempt.
+// They are a prefix of a.Further, the messages that wait behind the attempt. canRun reports whether
+// the process can run a call. The caller must hold the lock, also while it uses the result.
+func (a *Attempt) NextDirectMessages(canRun func(call string) bool) []superstep.DirectMessage {
 	size := 0
-	for i := range r.Further {
-		l := &r.Further[i]
-		size += l.BodyBytes()
-		if i == maxFurther || size > maxFurtherBytes || !suits(l.Call) {
-			return r.Further[:i]
+	for i := range a.Further {
+		message := &a.Further[i]
+		size += message.BodyBytes()
+		if i == maxFurther || size > maxFurtherBytes || !canRun(message.Call) {
+			return a.Further[:i]
 		}
 	}
-	return r.Further
+	return a.Further
 }

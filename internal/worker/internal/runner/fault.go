@@ -28,44 +28,45 @@ import (
 //	values that do not fit into the worker's own process    doubtful              doubtful
 //	all others, such as a vanished folder or a late mount   doubtful              doubtful
 //
-// A doubtful fault is passing, until one task has had maxDoubts of them on this worker.
+// A doubtful fault is passing, until one task has had maxDoubtfulFaults of them on this worker.
 //
 // The exit code of a command is never a fault of the worker, because any command can end with any
 // code.
 
 const (
-	// maxDoubts is the number of doubtful faults of one task from which they count as lasting.
-	maxDoubts = 3
-	// maxDoubted is the number of tasks whose doubtful faults an executor remembers.
-	maxDoubted = 4096
+	// maxDoubtfulFaults is the number of doubtful faults of one task from which they count as
+	// lasting.
+	maxDoubtfulFaults = 3
+	// maxRememberedTasks is the number of tasks whose doubtful faults an executor remembers.
+	maxRememberedTasks = 4096
 )
 
-// course states whether a fault will end by itself.
-type course int
+// faultClass states whether a fault will end by itself.
+type faultClass int
 
 const (
-	doubtful course = iota
+	doubtful faultClass = iota
 	passing
 	lasting
 )
 
-// courseError is a fault whose course its error does not show.
-type courseError struct {
+// classifiedError is a fault whose class its error does not show.
+type classifiedError struct {
 	error
-	course course
+	class faultClass
 }
 
-func (e courseError) Unwrap() error { return e.error }
+func (e classifiedError) Unwrap() error { return e.error }
 
 // Lasting marks a fault of the worker that would recur in each attempt.
-func Lasting(err error) error { return courseError{err, lasting} }
+func Lasting(err error) error { return classifiedError{error: err, class: lasting} }
 
 // Passing marks a fault of the worker that will end by itself.
-func Passing(err error) error { return courseError{err, passing} }
+func Passing(err error) error { return classifiedError{error: err, class: passing} }
 
-// Unfit returns the error for a task that this worker cannot start. It is a lasting fault, and f
-// describes it in the report.
-func Unfit(f *outcome.Failure) error { return Lasting(TaskError{f}) }
+// Unfit returns the error for a task that this worker cannot start. It is a lasting fault, which
+// the given failure describes in the report.
+func Unfit(failure *outcome.Failure) error { return Lasting(TaskError{failure}) }
 
 // elsewhereError is the result of Elsewhere.
 type elsewhereError struct{ error }
@@ -79,82 +80,87 @@ func isElsewhere(err error) bool {
 	return ok
 }
 
-// IsFault reports whether the worker is at fault for an error, although Blame may return a failure
-// for it.
+// IsFault reports whether the worker is at fault for an error. Blame can return a failure for such
+// an error too, which then only describes the fault.
 func IsFault(err error) bool {
-	_, known := errors.AsType[courseError](err)
+	_, isClassified := errors.AsType[classifiedError](err)
 	_, isFull := errors.AsType[*workdir.DiskFullError](err)
-	return known || isFull || headroom.IsRefusal(err) || Blame(err) == nil
+	return isClassified || isFull || headroom.IsRefusal(err) || Blame(err) == nil
 }
 
 var (
-	shortages = []syscall.Errno{syscall.EAGAIN, syscall.ENOMEM, syscall.EMFILE, syscall.ENFILE, syscall.ETXTBSY}
-	refusals  = []syscall.Errno{syscall.EROFS, syscall.EACCES, syscall.EPERM, syscall.ENOTDIR}
+	shortageErrnos = []syscall.Errno{syscall.EAGAIN, syscall.ENOMEM, syscall.EMFILE, syscall.ENFILE, syscall.ETXTBSY}
+	refusalErrnos  = []syscall.Errno{syscall.EROFS, syscall.EACCES, syscall.EPERM, syscall.ENOTDIR}
 )
 
 // IsShortage reports whether a system call has failed for lack of something that other processes
 // hold.
-func IsShortage(errno syscall.Errno) bool { return slices.Contains(shortages, errno) }
+func IsShortage(errno syscall.Errno) bool { return slices.Contains(shortageErrnos, errno) }
 
-// courseOf returns the course of a fault before the code runs.
-func courseOf(err error) course {
-	known, isKnown := errors.AsType[courseError](err)
+// classify returns the class of a fault before the code runs.
+func classify(err error) faultClass {
+	classified, isClassified := errors.AsType[classifiedError](err)
 	full, isFull := errors.AsType[*workdir.DiskFullError](err)
 	errno, _ := errors.AsType[syscall.Errno](err)
 	switch {
-	case isKnown:
-		return known.course
+	case isClassified:
+		return classified.class
 	case isFull && full.Crowded, IsShortage(errno), errors.Is(err, os.ErrDeadlineExceeded):
 		return passing
-	case isFull, slices.Contains(refusals, errno):
+	case isFull, slices.Contains(refusalErrnos, errno):
 		return lasting
 	}
 	return doubtful
 }
 
-// lasts reports whether a fault makes the worker unfit for the task. It counts a doubtful one.
-func (r *Attempt) lasts(err error) bool {
-	c := courseOf(err)
-	// Other attempts must not wait for the memory of this one. They can wait for an attempt whose
-	// code has begun, because its refusals count towards maxDoubts.
-	if headroom.IsRefusal(err) && !r.Ran {
-		r.base.Agent.SetLacksMemory(r.Attempt, true)
-		if r.base.Agent.IsCrowded(r.Namespace, err) {
-			c = passing
+// countsAsLasting reports whether a fault makes the worker unfit for the task. It counts a doubtful
+// one.
+func (a *Attempt) countsAsLasting(err error) bool {
+	class := classify(err)
+	// The worker has refused memory before the code began. That fault is passing if other attempts
+	// hold the memory. SetLacksMemory keeps these from waiting for this attempt in turn. An attempt
+	// whose code has begun needs no such mark, because its refusals count towards
+	// maxDoubtfulFaults.
+	if headroom.IsRefusal(err) && !a.Ran {
+		a.base.Agent.SetLacksMemory(a.Attempt, true)
+		if a.base.Agent.IsCrowded(a.Namespace, err) {
+			class = passing
 		}
 	}
 	switch {
-	case c == lasting:
+	case class == lasting:
 		return true
-	case c == passing && !r.Ran, r.base.Stops():
+	case class == passing && !a.Ran, a.base.Stops():
 		return false
-	case r.Ran && r.base.OneAttempt: // the task would otherwise use allocations for ever
+	case a.Ran && a.base.OneAttempt: // no worker could count the faults, so they would have no limit
 		return true
 	}
-	return r.base.doubts.add(r.Task)
+	return a.base.doubtfulFaults.add(a.Task)
 }
 
-// doubts counts the doubtful faults of tasks. It is safe for concurrent use.
-type doubts struct {
+// doubtfulFaults counts the doubtful faults of tasks. It is safe for concurrent use.
+type doubtfulFaults struct {
 	mu     sync.Mutex
 	counts map[string]int
 }
 
-// add counts a fault. It reports whether the task has reached maxDoubts, and then begins a new
-// count.
-func (d *doubts) add(task string) bool {
+// add counts a fault. It reports whether the task has reached maxDoubtfulFaults, and then begins a
+// new count.
+func (d *doubtfulFaults) add(task string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	n := d.counts[task] + 1
 	delete(d.counts, task)
-	if n == maxDoubts {
+	if n == maxDoubtfulFaults {
 		return true
 	}
 	if d.counts == nil {
 		d.counts = map[string]int{}
 	}
-	for other := range d.counts { // the order is random, so no task is forgotten each time
-		if len(d.counts) < maxDoubted {
+	// Make room in a full map. The order is random, so it is not always the same task that loses
+	// its count.
+	for other := range d.counts {
+		if len(d.counts) < maxRememberedTasks {
 			break
 		}
 		delete(d.counts, other)
@@ -164,41 +170,41 @@ func (d *doubts) add(task string) bool {
 }
 
 // unfitFailure returns the failure for a lasting fault. It names the worker and a remedy.
-func (r *Attempt) unfitFailure(err error) *outcome.Failure {
-	where := " on worker " + r.base.Worker
-	if f := Blame(err); f != nil {
-		f.Message += where
-		if isFold := r.Assign.LargeResult != nil; isFold && headroom.IsRefusal(err) {
-			f.Advice = "choose smaller batches with --chunk, or add a worker with more memory"
+func (a *Attempt) unfitFailure(err error) *outcome.Failure {
+	where := " on worker " + a.base.Worker
+	if failure := Blame(err); failure != nil {
+		failure.Message += where
+		if isFold := a.Assign.LargeResult != nil; isFold && headroom.IsRefusal(err) {
+			failure.Advice = "choose smaller batches with --chunk, or add a worker with more memory"
 		}
-		return f
+		return failure
 	}
 	cause, remedy := advice.Split(err)
-	f := &outcome.Failure{Kind: outcome.Internal, Message: r.failedStep() + where + ": " + cause, Advice: remedy}
+	failure := &outcome.Failure{Kind: outcome.Internal, Message: a.failedStep() + where + ": " + cause, Advice: remedy}
 	switch _, isFull := errors.AsType[*workdir.DiskFullError](err); {
 	case isFull:
-		f.Kind, f.Advice = outcome.Limit, "free space there, or give the worker a larger --work-dir"
+		failure.Kind, failure.Advice = outcome.Limit, "free space there, or give the worker a larger --work-dir"
 	case errors.Is(err, workdir.ErrVanished):
-		f.Advice = "keep cleaners away from the worker's --work-dir, or choose another one"
+		failure.Advice = "keep cleaners away from the worker's --work-dir, or choose another one"
 	case remedy == "":
-		f.Advice = "repair the machine or stop the worker; its log has the details"
+		failure.Advice = "repair the machine or stop the worker; its log has the details"
 	}
-	return f
+	return failure
 }
 
 // failedStep returns a text such as "cannot start the command".
-func (r *Attempt) failedStep() string {
-	if r.Ran {
-		return "cannot finish the " + string(r.base.kind)
+func (a *Attempt) failedStep() string {
+	if a.Ran {
+		return "cannot finish the " + string(a.base.kind)
 	}
-	return "cannot start the " + string(r.base.kind)
+	return "cannot start the " + string(a.base.kind)
 }
 
 // signalCause returns the cause of an attempt that ErrSignalled has ended.
-func (r *Attempt) signalCause() string {
+func (a *Attempt) signalCause() string {
 	name := "a signal"
-	if r.Witness != nil && r.Witness.Signal() != 0 {
-		name = unix.SignalName(r.Witness.Signal())
+	if a.Witness != nil && a.Witness.Signal() != 0 {
+		name = unix.SignalName(a.Witness.Signal())
 	}
 	return "the machine has sent " + name + " to all processes"
 }

@@ -69,7 +69,7 @@ func TestStoppingWorkerReturnsAfterAPassingFault(t *testing.T) {
 		r, stop := beginInAgent(t)
 		stop()
 		synctest.Wait()
-		for range maxDoubts {
+		for range maxDoubtfulFaults {
 			for _, err := range []error{ErrSignalled, sandbox.ErrSupervisor} {
 				if report := r.ReportError(t.Context(), err, nil); report.Complete != nil {
 					t.Errorf("%v: %v", err, report.Complete)
@@ -80,11 +80,11 @@ func TestStoppingWorkerReturnsAfterAPassingFault(t *testing.T) {
 }
 
 func TestDoubtsAreLimited(t *testing.T) {
-	var d doubts
-	for i := range 2 * maxDoubted {
+	var d doubtfulFaults
+	for i := range 2 * maxRememberedTasks {
 		d.add(fmt.Sprint(i))
 	}
-	if len(d.counts) != maxDoubted {
+	if len(d.counts) != maxRememberedTasks {
 		t.Errorf("%d tasks", len(d.counts))
 	}
 }

@@ -7,8 +7,9 @@ import (
 )
 
 // CheckGranted returns an error if a folder that a task has asked for would open the data of its
-// farm's nodes to it. A worker learns of these paths only after its start. Without the sandbox, the
-// task reaches them anyway.
+// farm's nodes to it. The check runs for each task, because a worker learns of these paths only
+// after its start. A plain worker has no sandbox and needs no check: its tasks reach the paths
+// anyway.
 func (b *Base) CheckGranted(task *api.Assign, asked sandbox.Grants, plain *Plain) error {
 	if len(asked) == 0 || plain != nil {
 		return nil

@@ -24,58 +24,59 @@ const faultDelay = time.Second
 
 // NewReport returns a report with the time, the usage and the output of the attempt. The executor
 // adds its results, and then calls Seal.
-func (r *Attempt) NewReport() *api.Complete {
-	c := &api.Complete{Task: r.Task, Attempt: r.Number, Epoch: r.Assign.Epoch, Base: r.Base, Took: int64(time.Since(r.Started)),
-		Usage: r.Usage, Outcome: subprocess.OutcomeOf(r.Stdout, r.Stderr)}
-	c.Outcome.Discarded, c.Outcome.DiscardedFiles = text.Valid(r.Lost.Example), r.Lost.Count
-	c.Outcome.Notice = text.Clip(text.Valid(r.Notice), outcome.MaxCause)
-	c.Outcome.Slow = r.slow
-	return c
+func (a *Attempt) NewReport() *api.Complete {
+	complete := &api.Complete{Task: a.Task, Attempt: a.Number, Epoch: a.Assign.Epoch, Base: a.Base, Took: int64(time.Since(a.Started)),
+		Usage: a.Usage, Outcome: subprocess.OutcomeOf(a.Stdout, a.Stderr)}
+	complete.Outcome.Discarded, complete.Outcome.DiscardedFiles = text.Valid(a.Lost.Example), a.Lost.Count
+	complete.Outcome.Notice = text.Clip(text.Valid(a.Notice), outcome.MaxCause)
+	complete.Outcome.Slow = a.slow
+	return complete
 }
 
-// Seal sets the ending of a report from f, which is nil after a success, and fits the report into
-// the limits of the farm. The agent releases the reserved bytes when it no longer needs the report.
-func (r *Attempt) Seal(c *api.Complete, f *outcome.Failure) attempts.Report {
-	if len(r.Refused) > 0 && len(c.Outcome.Failed) > 0 {
-		f = r.explainRefused(c.Outcome.Failed)
+// Seal sets the ending of a report, and fits the report into the limits of the farm. The failure is
+// nil after a success. The agent releases the reserved bytes when it no longer needs the report.
+func (a *Attempt) Seal(complete *api.Complete, failure *outcome.Failure) attempts.Report {
+	if len(a.Refused) > 0 && len(complete.Outcome.Failed) > 0 {
+		failure = a.explainRefused(complete.Outcome.Failed)
 	}
-	if f != nil { // the last words often have the cause
-		c.Outcome.StdoutEnd, c.Outcome.StderrEnd = r.Stdout.End(r.base.Stored.OutputBytes), r.Stderr.End(r.base.Stored.OutputBytes)
+	if failure != nil { // the end of the output often has the cause
+		complete.Outcome.StdoutEnd, complete.Outcome.StderrEnd = a.Stdout.End(a.base.Stored.OutputBytes), a.Stderr.End(a.base.Stored.OutputBytes)
 	}
-	// The batch may have ended early.
-	if started := len(c.Outcome.Results); started > 0 && mapjob.YieldAfter(r.Assign, r.Work) > 0 {
-		c.Unstarted = uint32(max(len(r.Work.Inputs)-started, 0))
+	// A slow batch may have ended early. The farm gives its unstarted inputs to other tasks.
+	if started := len(complete.Outcome.Results); started > 0 && mapjob.YieldAfter(a.Assign, a.Work) > 0 {
+		complete.Unstarted = uint32(max(len(a.Work.Inputs)-started, 0))
 	}
-	report := attempts.Report{Complete: c, Chunks: r.base.Stored.Seal(c, r.Assign, f)}
-	if budget, n := r.base.Budget, r.Reserved; n > 0 {
-		report.Release = func() { budget.Release(n) }
+	report := attempts.Report{Complete: complete, Chunks: a.base.Stored.Seal(complete, a.Assign, failure)}
+	if budget, reserved := a.base.Budget, a.Reserved; reserved > 0 {
+		report.Release = func() { budget.Release(reserved) }
 	}
 	return report
 }
 
-// explainRefused gives the refused inputs their errors, and returns the failure of their task. That
-// names a skipped input only if no other one has failed.
-func (r *Attempt) explainRefused(failed []*api.InputError) *outcome.Failure {
+// explainRefused gives the refused inputs their errors, and returns the failure of their task. The
+// failure names a skipped input only if no other input has failed.
+func (a *Attempt) explainRefused(failed []*api.InputError) *outcome.Failure {
 	mayRecover := false
-	for _, x := range failed {
-		if e := r.Refused[int(x.Index)]; e != nil {
-			x.Error = e
+	for _, input := range failed {
+		if e := a.Refused[int(input.Index)]; e != nil {
+			input.Error = e
 		} else {
 			mayRecover = true
 		}
 	}
-	own := slices.DeleteFunc(slices.Clone(failed), func(x *api.InputError) bool { return x.Error.Kind == mapjob.Skipped })
-	if len(own) == 0 {
+	notSkipped := slices.DeleteFunc(slices.Clone(failed), func(input *api.InputError) bool { return input.Error.Kind == mapjob.Skipped })
+	if len(notSkipped) == 0 {
 		return &outcome.Failure{Kind: mapjob.Skipped, Message: failed[0].Error.Message, Permanent: true}
 	}
-	f := outcome.InputsFailed(fmt.Sprintf("input %d: %s", r.Work.First+uint64(own[0].Index), own[0].Error.Message), len(own))
-	f.Kind, f.Permanent = own[0].Error.Kind, !mayRecover
-	return f
+	failure := outcome.InputsFailed(fmt.Sprintf("input %d: %s", a.Work.First+uint64(notSkipped[0].Index), notSkipped[0].Error.Message), len(notSkipped))
+	failure.Kind = notSkipped[0].Error.Kind
+	failure.Permanent = !mayRecover // a retry cannot help a refused input
+	return failure
 }
 
 // KeepsFiles reports whether the files that the code has created belong into a sealed report.
-func (r *Attempt) KeepsFiles(report attempts.Report) bool {
-	return report.Ending == api.Ending_SUCCESS && !r.DiscardsFiles()
+func (a *Attempt) KeepsFiles(report attempts.Report) bool {
+	return report.Ending == api.Ending_SUCCESS && !a.DiscardsFiles()
 }
 
 // TaskError is an error for which the task fails.
@@ -101,49 +102,49 @@ func Blame(err error) *outcome.Failure {
 		return outcome.FailureOf(outcome.Limit, e, e.Permanent)
 	}
 	if e, ok := errors.AsType[TaskError](err); ok {
-		f := *e.Failure
-		return &f
+		failure := *e.Failure
+		return &failure
 	}
 	return nil
 }
 
 // ReportError returns the report of an attempt that an error has ended. It replaces any earlier
-// result of Seal. f is the failure for that error, or nil if the task cannot be to blame.
+// result of Seal. The failure describes that error, and is nil if the task cannot be to blame.
 //
 // A lasting fault of the worker is reported at once. After another fault, ReportError first waits
 // for faultDelay or the end of ctx. After ErrSignalled it waits for the worker to stop instead, so
 // that the task does not come back. The report is then empty if the worker stops.
-func (r *Attempt) ReportError(ctx context.Context, err error, f *outcome.Failure) attempts.Report {
-	r.base.Budget.Release(r.Reserved)
-	r.Reserved = 0
+func (a *Attempt) ReportError(ctx context.Context, err error, failure *outcome.Failure) attempts.Report {
+	a.base.Budget.Release(a.Reserved)
+	a.Reserved = 0
 	if lost, ok := errors.AsType[workingCopyLostError](err); ok {
-		return r.bareReport(api.Ending_DRAFT_LOST, string(lost))
+		return a.bareReport(api.Ending_DRAFT_LOST, string(lost))
 	}
-	if shortage := r.base.Agent.WorkingCopyShortage(err); shortage != "" && r.InStoreInterval() {
-		report := r.bareReport(api.Ending_DRAFT_LOST, shortage)
+	if shortage := a.base.Agent.WorkingCopyShortage(err); shortage != "" && a.InStoreInterval() {
+		report := a.bareReport(api.Ending_DRAFT_LOST, shortage)
 		report.Shortage = shortage
 		return report
 	}
-	kind := string(r.base.kind)
+	kind := string(a.base.kind)
 	switch {
-	case f != nil && (f.Kind == outcome.Cancelled || !IsFault(err)):
-		return r.Seal(r.NewReport(), f)
+	case failure != nil && (failure.Kind == outcome.Cancelled || !IsFault(err)):
+		return a.Seal(a.NewReport(), failure)
 	case isElsewhere(err):
-		r.base.Log.Info("this worker does not see the folder of a job, so the task goes back to the farm", "task", r.Task, "reason", err)
-		return r.bareReport(api.Ending_ELSEWHERE, err.Error())
+		a.base.Log.Info("this worker does not see the folder of a job, so the task goes back to the farm", "task", a.Task, "reason", err)
+		return a.bareReport(api.Ending_ELSEWHERE, err.Error())
 	case errors.Is(err, agent.ErrReadAgain):
-		return r.disturbed(err.Error())
+		return a.disturbedReport(err.Error())
 	case errors.Is(err, ErrWarned):
-		r.base.Log.Warn("a "+kind+" has ended after the warning of Slurm and may have stopped early, so it runs again", "task", r.Task)
-		return r.disturbed(err.Error())
+		a.base.Log.Warn("a "+kind+" has ended after the warning of Slurm and may have stopped early, so it runs again", "task", a.Task)
+		return a.disturbedReport(err.Error())
 	case errors.Is(err, ErrSignalled):
-		r.base.Log.Warn("a signal from outside has disturbed a "+kind+", so the task goes back to the farm", "task", r.Task)
-		r.base.awaitStop(ctx)
-		return r.disturbed(r.signalCause())
+		a.base.Log.Warn("a signal from outside has disturbed a "+kind+", so the task goes back to the farm", "task", a.Task)
+		a.base.awaitStop(ctx)
+		return a.disturbedReport(a.signalCause())
 	}
-	r.base.Log.Error("cannot run a "+kind+", so the task goes back to the farm", "task", r.Task, "error", err)
-	if r.lasts(err) {
-		report := r.Seal(r.NewReport(), r.unfitFailure(err))
+	a.base.Log.Error("cannot run a "+kind+", so the task goes back to the farm", "task", a.Task, "error", err)
+	if a.countsAsLasting(err) {
+		report := a.Seal(a.NewReport(), a.unfitFailure(err))
 		report.Ending = api.Ending_UNFIT
 		return report
 	}
@@ -151,19 +152,19 @@ func (r *Attempt) ReportError(ctx context.Context, err error, f *outcome.Failure
 	case <-time.After(faultDelay):
 	case <-ctx.Done():
 	}
-	return r.disturbed(r.failedStep() + ": " + err.Error())
+	return a.disturbedReport(a.failedStep() + ": " + err.Error())
 }
 
-// disturbed returns the report for a passing fault.
-func (r *Attempt) disturbed(cause string) attempts.Report {
-	if r.base.Stops() {
+// disturbedReport returns the report for a passing fault.
+func (a *Attempt) disturbedReport(cause string) attempts.Report {
+	if a.base.Stops() {
 		return attempts.Report{}
 	}
-	return r.bareReport(api.Ending_DISTURBED, cause)
+	return a.bareReport(api.Ending_DISTURBED, cause)
 }
 
 // bareReport returns a report without an outcome.
-func (r *Attempt) bareReport(ending api.Ending, cause string) attempts.Report {
-	return attempts.Report{Complete: &api.Complete{Task: r.Task, Attempt: r.Number, Epoch: r.Assign.Epoch, Base: r.Base,
+func (a *Attempt) bareReport(ending api.Ending, cause string) attempts.Report {
+	return attempts.Report{Complete: &api.Complete{Task: a.Task, Attempt: a.Number, Epoch: a.Assign.Epoch, Base: a.Base,
 		Ending: ending, Cause: text.Clip(text.Valid(cause), outcome.MaxCause)}}
 }

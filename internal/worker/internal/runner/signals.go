@@ -18,11 +18,11 @@ import (
 //
 // A sender signals the processes one by one, so it can also reach the witness after the code.
 // Nothing shows a signal that has not been sent yet, so the worker waits for it, for a time that
-// depends on how likely the signal is. Ending.wait computes that time.
+// depends on how likely the signal is. Ending.witnessWait computes that time.
 
 const (
 	// SignalWait is the time within which signals to the processes of a worker count as one event.
-	// The worker waits that long after a suspicious end, and again after a warning.
+	// The worker waits that long after a suspicious end, and again if a signal is announced.
 	SignalWait = time.Second
 	// SuccessWaitDivisor sets the wait after a success, which is the time for which the code has
 	// run, divided by this number.
@@ -40,16 +40,16 @@ var ErrWarned = errors.New("the warning of Slurm has reached the command")
 // Ending is the way in which the code of an attempt has ended, without a request of the worker.
 type Ending int
 
-// The endings. The last two are deaths by one of the sandbox.EndingSignals.
+// The endings. Killed and KilledByAnother are deaths by one of the sandbox.EndingSignals.
 const (
 	Succeeded       Ending = iota
-	Failed                 // in any other way
-	Killed                 // possibly by itself, as commands do
-	KilledByAnother        // the code does not kill itself
+	Failed                 // by an error, an exit code or another signal
+	Killed                 // the code can have sent the signal itself, as commands do
+	KilledByAnother        // code of this kind never sends such a signal to itself
 )
 
-// wait returns the time to wait for the witness after code has run for some time.
-func (e Ending) wait(ran time.Duration) time.Duration {
+// witnessWait returns the time to wait for the witness after code has run for some time.
+func (e Ending) witnessWait(ran time.Duration) time.Duration {
 	switch e {
 	case Succeeded:
 		return min(ran/SuccessWaitDivisor, SignalWait)
@@ -85,7 +85,7 @@ func (NoWitness) Continued() time.Time { return time.Time{} }
 func (b *Base) Witness() (*sandbox.Witness, error) {
 	b.witnessMu.Lock()
 	defer b.witnessMu.Unlock()
-	if b.witness != nil && !closed(b.witness.Done()) {
+	if b.witness != nil && !isClosed(b.witness.Done()) {
 		return b.witness, nil
 	}
 	var err error
@@ -93,69 +93,71 @@ func (b *Base) Witness() (*sandbox.Witness, error) {
 	return b.witness, err
 }
 
-// CheckSignals returns ErrSignalled if the end of the attempt's code is no result, and the cause of
-// ctx if that ends before this is known. w must be older than the code's process. The caller must
-// not hold the lock.
-func (r *Attempt) CheckSignals(ctx context.Context, w Witness, how Ending, ran time.Duration) error {
-	stoppedBefore := r.base.Stops()
-	if w.Signalled() || stoppedBefore && how == KilledByAnother {
+// CheckSignals returns ErrSignalled if a signal to all processes may have ended the attempt's code,
+// and the cause of ctx if that ends before this is known. It waits in up to two phases: first for a
+// time that depends on the ending, and then for SignalWait if something announces a signal.
+//
+// The witness must be older than the code's process. The caller must not hold the lock.
+func (a *Attempt) CheckSignals(ctx context.Context, witness Witness, ending Ending, ran time.Duration) error {
+	stoppedBefore := a.base.Stops()
+	if witness.Signalled() || (stoppedBefore && ending == KilledByAnother) {
 		return ErrSignalled
 	}
-	// The worker's own stop can be the first of the signals, and Slurm sends SIGCONT to all
-	// processes before SIGTERM.
+	// Two things announce a signal. The worker's own stop can be the first of the signals, and
+	// Slurm sends SIGCONT to all processes before SIGTERM.
 	lately := time.Now().Add(-SignalWait)
-	warned := func() bool { return r.base.Stops() || w.Continued().After(lately) }
-	wait := max(how.wait(ran), r.base.SlowSender)
-	if !warned() && wait < leastWait {
+	expectsSignal := func() bool { return a.base.Stops() || witness.Continued().After(lately) }
+	wait := max(ending.witnessWait(ran), a.base.SlowSender)
+	if !expectsSignal() && wait < leastWait {
 		return nil
 	}
-	r.hold()
+	a.holdDrain()
 	if !stoppedBefore {
-		if err := awaitWitness(ctx, w, wait, r.base.Agent.Stopping()); err != nil {
+		if err := awaitWitness(ctx, witness, wait, a.base.Agent.Stopping()); err != nil {
 			return err
 		}
-		if (how == Killed || how == KilledByAnother) && r.base.Stops() {
+		if (ending == Killed || ending == KilledByAnother) && a.base.Stops() {
 			return ErrSignalled
 		}
-		if !warned() {
+		if !expectsSignal() {
 			return nil
 		}
 	}
-	return awaitWitness(ctx, w, max(SignalWait, r.base.SlowSender), nil)
+	return awaitWitness(ctx, witness, max(SignalWait, a.base.SlowSender), nil)
 }
 
 // awaitWitness returns ErrSignalled as soon as the witness has a signal, and nil after the limit or
-// when the channel enough is closed.
-func awaitWitness(ctx context.Context, w Witness, limit time.Duration, enough <-chan struct{}) error {
+// when the channel abort is closed.
+func awaitWitness(ctx context.Context, witness Witness, limit time.Duration, abort <-chan struct{}) error {
 	select {
-	case <-w.Done():
-	case <-enough:
+	case <-witness.Done():
+	case <-abort:
 	case <-time.After(limit):
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	if w.Signalled() {
+	if witness.Signalled() {
 		return ErrSignalled
 	}
 	return nil
 }
 
-// hold keeps the end of a drain from returning the attempt while it waits, because its code has
-// ended in time.
-func (r *Attempt) hold() {
-	r.base.Agent.Lock()
-	defer r.base.Agent.Unlock()
-	if !r.held {
-		r.held = true
-		r.base.Agent.Hold(1)
+// holdDrain makes a draining worker wait for the report of the attempt, instead of returning its
+// task to the farm. The code has ended in time, and only CheckSignals delays the report.
+func (a *Attempt) holdDrain() {
+	a.base.Agent.Lock()
+	defer a.base.Agent.Unlock()
+	if !a.holdsDrain {
+		a.holdsDrain = true
+		a.base.Agent.Hold(1)
 	}
 }
 
-// unhold is the opposite of hold. The caller must hold the lock.
-func (r *Attempt) unhold() {
-	if r.held {
-		r.held = false
-		r.base.Agent.Hold(-1)
+// releaseDrain is the opposite of holdDrain. The caller must hold the lock.
+func (a *Attempt) releaseDrain() {
+	if a.holdsDrain {
+		a.holdsDrain = false
+		a.base.Agent.Hold(-1)
 	}
 }
 
@@ -169,9 +171,9 @@ func (b *Base) awaitStop(ctx context.Context) {
 }
 
 // Stops reports whether the worker has begun to stop.
-func (b *Base) Stops() bool { return closed(b.Agent.Stopping()) }
+func (b *Base) Stops() bool { return isClosed(b.Agent.Stopping()) }
 
-func closed(c <-chan struct{}) bool {
+func isClosed(c <-chan struct{}) bool {
 	select {
 	case <-c:
 		return true

@@ -87,8 +87,8 @@ func TestWaitForTheWitness(t *testing.T) {
 				if waited := time.Since(end); !errors.Is(err, c.want) || waited != c.wait {
 					t.Errorf("%v after %v, want %v after %v", err, waited, c.want, c.wait)
 				}
-				if r.held != (c.wait > 0) {
-					t.Errorf("held is %t", r.held)
+				if r.holdsDrain != (c.wait > 0) {
+					t.Errorf("held is %t", r.holdsDrain)
 				}
 			})
 		})

@@ -26,25 +26,26 @@ const (
 // fail with f. A loop with store intervals survives kills in its ordinary rounds too. But the task
 // can cause them, for example by exhausting the machine, so they are doubtful faults and have a
 // limit.
-func (r *Attempt) KilledInLoop(f *outcome.Failure) error {
+func (a *Attempt) KilledInLoop(f *outcome.Failure) error {
 	switch {
-	case r.InStoreInterval():
+	case a.InStoreInterval():
 		return WorkingCopyLost("the process of the task was killed")
-	case r.Assign.Step.GetMayRepeat():
-		return courseError{TaskError{f}, doubtful}
+	case a.Assign.Step.GetMayRepeat(): // an ordinary round of a loop with store intervals
+		return classifiedError{error: TaskError{f}, class: doubtful}
 	}
 	return nil
 }
 
-// Encoded is like Unstart, after the process of the attempt's working copy has encoded its changes
-// in place of running the attempt. It also accepts an attempt that was discarded meanwhile.
-func (r *Attempt) Encoded(process attempts.Process, changes attempts.ItemDelta) {
-	r.base.Budget.Release(r.Reserved) // the cache of namespaces counts the items from now on
-	r.Reserved = 0
-	if r.State != attempts.Running {
-		r.End(attempts.Report{})
+// Encoded gives the agent the changes that the stateful process of the attempt's working copy has
+// encoded in place of running the attempt. The attempt then waits for a slot again, as after
+// Unstart. An attempt that was discarded meanwhile just ends.
+func (a *Attempt) Encoded(process attempts.Process, changes attempts.ItemDelta) {
+	a.base.Budget.Release(a.Reserved) // the cache of namespaces counts the items from now on
+	a.Reserved = 0
+	if a.State != attempts.Running {
+		a.End(attempts.Report{})
 		return
 	}
-	r.leave()
-	r.base.Agent.Encoded(r.Attempt, process, changes)
+	a.unregister()
+	a.base.Agent.Encoded(a.Attempt, process, changes)
 }

@@ -51,33 +51,34 @@ var (
 	crashPrefixes = [][]byte{panicPrefix, fatalPrefix, cgoPrefix, faultPrefix}
 )
 
-// stackMessage is the crash message if no stack is left.
-var stackMessage = []byte("fatal error: stack overflow")
+// stackOverflowMessage is the crash message if no stack is left.
+var stackOverflowMessage = []byte("fatal error: stack overflow")
 
-// noMemory matches the crash messages of a runtime to which the kernel has refused memory. The
-// garbage collector does not check each of its requests, and then faults in the first page. A nil
-// pointer outside of the runtime causes a panic instead.
-var noMemory = regexp.MustCompile(`out of memory|(cannot|failed to) (allocate|reserve|map pages)|pthread_create failed| addr=0x[0-9a-f]{1,3}(\s|[g-zA-Z[]|fatal)`)
+// outOfMemoryPattern matches the crash messages of a runtime to which the kernel has refused
+// memory. The garbage collector does not check each of its requests, and then faults in the first
+// page of the address space (an addr below 0x1000). A nil pointer outside of the runtime causes a
+// panic instead.
+var outOfMemoryPattern = regexp.MustCompile(`out of memory|(cannot|failed to) (allocate|reserve|map pages)|pthread_create failed| addr=0x[0-9a-f]{1,3}(\s|[g-zA-Z[]|fatal)`)
 
 // lacksMemory reports whether a crash message shows exhausted memory. It searches all lines,
 // because several threads can fail and write at the same time.
 func lacksMemory(message []byte) bool {
-	return !bytes.HasPrefix(message, panicPrefix) && noMemory.Match(message)
+	return !bytes.HasPrefix(message, panicPrefix) && outOfMemoryPattern.Match(message)
 }
 
 const maxMessage = 2 << 10 // maximum size of an error message that comes from a child, in bytes
 
 // Describe returns the reason why the child died, from its exit status and its crash message. The
 // code can forge the message, but this deceives only its own user. subject names the code, such as
-// "the cell". memory and stack are its limits in bytes.
-func (d *Death) Describe(subject string, memory int64, stack int) *outcome.Failure {
+// "the cell". The limits are in bytes.
+func (d *Death) Describe(subject string, memoryLimit int64, stackLimit int) *outcome.Failure {
 	switch {
 	case d.StatusError != nil:
 		return &outcome.Failure{Kind: outcome.Internal, Message: "cannot determine how " + subject + "'s process ended: " + d.StatusError.Error()}
-	case d.BrokeProtocol || d.Status.Exited() && d.Status.ExitStatus() == ExitProtocol:
+	case d.BrokeProtocol || (d.Status.Exited() && d.Status.ExitStatus() == ExitProtocol):
 		return &outcome.Failure{Kind: outcome.Crash, Message: subject + "'s process broke its connection to the worker"}
 	}
-	if f := d.runtimeFailure(memory, stack); f != nil {
+	if f := d.runtimeFailure(memoryLimit, stackLimit); f != nil {
 		return f
 	}
 	switch killed := d.Status.Signaled() && d.Status.Signal() == syscall.SIGKILL; {
@@ -102,7 +103,10 @@ func (d *Death) Stack() (stack []string) {
 	trace, _, _ = strings.Cut(trace, "\n\n")
 	for _, match := range tracePosition.FindAllStringSubmatch(trace, -1) {
 		// Leave out the runtime, reflect, and farm's own packages in the program.
-		if position := match[1]; !strings.HasPrefix(position, "runtime/") && !strings.HasPrefix(position, "reflect/") && !strings.Contains(position, "/internal/compiled/") {
+		position := match[1]
+		isInternal := strings.HasPrefix(position, "runtime/") || strings.HasPrefix(position, "reflect/") ||
+			strings.Contains(position, "/internal/compiled/")
+		if !isInternal {
 			stack = append(stack, position)
 		}
 	}
@@ -114,7 +118,7 @@ const exitRuntime = 2
 
 // runtimeFailure returns the reason why the Go runtime ended the process: a panic that
 // nobody recovered, or a fatal error. It returns nil if the process ended in another way.
-func (d *Death) runtimeFailure(memory int64, stack int) *outcome.Failure {
+func (d *Death) runtimeFailure(memoryLimit int64, stackLimit int) *outcome.Failure {
 	exited := d.Status.Exited() && d.Status.ExitStatus() == exitRuntime
 	// A signal ends the process if it reaches a thread that the runtime has not set up yet.
 	aborted := d.Status.Signaled() && (d.Status.Signal() == syscall.SIGABRT || d.Status.Signal() == syscall.SIGSEGV)
@@ -122,10 +126,10 @@ func (d *Death) runtimeFailure(memory int64, stack int) *outcome.Failure {
 	switch {
 	case !hasCrashed || d.CrashMessage == nil:
 		return nil
-	case bytes.HasPrefix(d.CrashMessage, stackMessage):
-		return &outcome.Failure{Kind: outcome.Crash, Message: "stack overflow: a goroutine's stack exceeded " + resources.FormatSize(int64(stack))}
+	case bytes.HasPrefix(d.CrashMessage, stackOverflowMessage):
+		return &outcome.Failure{Kind: outcome.Crash, Message: "stack overflow: a goroutine's stack exceeded " + resources.FormatSize(int64(stackLimit))}
 	case lacksMemory(d.CrashMessage):
-		return outcome.OutOfMemory(memory)
+		return outcome.OutOfMemory(memoryLimit)
 	}
 	return &outcome.Failure{Kind: outcome.Crash, Message: text.Clip(strings.TrimSpace(string(cutTrace(d.CrashMessage))), maxMessage)}
 }

@@ -22,7 +22,7 @@ func TestMessagesOfExhaustedMemory(t *testing.T) {
 		{"runtime/cgo: ", "pthread_create failed: Resource temporarily unavailable", "\n"},
 	}
 	kindOf := func(status syscall.WaitStatus, writes ...string) string {
-		r := Output{limit: 64 << 10}
+		r := Output{keepBytes: 64 << 10}
 		for _, w := range writes {
 			r.addStderr(&r.streams[1], []byte(w))
 		}
@@ -58,7 +58,7 @@ func TestMessagesOfExhaustedMemory(t *testing.T) {
 // has no memory for a new thread.
 func TestNoMemoryForAThread(t *testing.T) {
 	var s Output
-	s.limit = 64 << 10
+	s.keepBytes = 64 << 10
 	c := &s.streams[1]
 	s.addStderr(c, []byte("printed before\nruntime/cgo: pthread_create failed: Resource temporarily unavailable\nSIGABRT: abort\nPC=0x7f661563deec m=4 sigcode=18446744073709551610\n"))
 	d := &Death{Status: exitRuntime << 8, CrashMessage: cutTrace(c.crashMessage)}
@@ -71,7 +71,7 @@ func TestNoMemoryForAThread(t *testing.T) {
 func TestOutputOfAFault(t *testing.T) {
 	const fault = "SIGSEGV: segmentation violation\nPC=0x43ca3d m=3 sigcode=1 addr="
 	for address, want := range map[string]string{"0x0": "fatal error: runtime: out of memory\n", "0xc000123456": fault + "0xc000123456\n"} {
-		s := Output{limit: 64 << 10}
+		s := Output{keepBytes: 64 << 10}
 		s.addStderr(&s.streams[1], []byte("before\n"+fault+address+"\n\ngoroutine 0 [idle]:\n"))
 		if _, stderr := s.End(true); string(stderr.Kept) != "before\n"+want {
 			t.Errorf("at %s: %q", address, stderr.Kept)

@@ -2,9 +2,9 @@ package subprocess
 
 import "time"
 
-// hold makes the readers of an Output wait before they read its pipes. The zero value lets them
+// readHold makes the readers of an Output wait before they read its pipes. The zero value lets them
 // read at once.
-type hold struct {
+type readHold struct {
 	duration time.Duration
 	timer    *time.Timer   // ends the hold; nil until output has appeared
 	ended    chan struct{} // is created with the timer
@@ -12,48 +12,48 @@ type hold struct {
 
 // Hold leaves the next output in its pipe for a time, or until End. The child can then tell from
 // its unread pipe that it has printed something.
-func (r *Output) Hold(d time.Duration) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.hold.end()
-	r.drain()
-	r.hold.duration = d
+func (o *Output) Hold(d time.Duration) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.hold.end()
+	o.drain()
+	o.hold.duration = d
 }
 
-func (h *hold) end() {
+func (h *readHold) end() {
 	if h.timer != nil {
 		h.timer.Stop()
 		close(h.ended)
 	}
-	*h = hold{}
+	*h = readHold{}
 }
 
 // awaitEndOfHold waits until a reader can read. It returns false instead if there is nothing to
 // read during a hold. The caller must hold mu, which is free during the wait.
-func (r *Output) awaitEndOfHold() bool {
-	for r.hold.duration > 0 { // another hold can begin during the wait
-		if allEmpty(r.polled[:]) {
+func (o *Output) awaitEndOfHold() bool {
+	for o.hold.duration > 0 { // another hold can begin during the wait
+		if allEmpty(o.pollFDs[:]) {
 			return false
 		}
-		if r.hold.timer == nil {
-			r.startHoldTimer()
+		if o.hold.timer == nil {
+			o.startHoldTimer()
 		}
-		ended := r.hold.ended
-		r.mu.Unlock()
+		ended := o.hold.ended
+		o.mu.Unlock()
 		<-ended
-		r.mu.Lock()
+		o.mu.Lock()
 	}
 	return true
 }
 
-func (r *Output) startHoldTimer() {
+func (o *Output) startHoldTimer() {
 	ended := make(chan struct{})
-	r.hold.ended = ended
-	r.hold.timer = time.AfterFunc(r.hold.duration, func() {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		if r.hold.ended == ended {
-			r.hold.end()
+	o.hold.ended = ended
+	o.hold.timer = time.AfterFunc(o.hold.duration, func() {
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		if o.hold.ended == ended {
+			o.hold.end()
 		}
 	})
 }

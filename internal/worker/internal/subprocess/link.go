@@ -27,40 +27,41 @@ type Pipes struct {
 	Requests, Responses, Stdout, Stderr *os.File // the ends of the child
 }
 
-// NewPipes creates the pipes of a child. The argument keep is the number of bytes of each output
+// NewPipes creates the pipes of a child. keepBytes is the number of bytes of each output
 // stream that an attempt keeps.
-func NewPipes(keep int) (_ *Pipes, err error) {
-	var theirs, ours [4]*os.File
+func NewPipes(keepBytes int) (_ *Pipes, err error) {
+	const requests, responses, stdout, stderr = 0, 1, 2, 3
+	var childEnds, workerEnds [4]*os.File
 	defer func() {
 		if err != nil {
-			CloseAll(theirs[:]...)
-			CloseAll(ours[:]...)
+			CloseAll(childEnds[:]...)
+			CloseAll(workerEnds[:]...)
 		}
 	}()
-	for i := range theirs {
+	for i := range childEnds {
 		r, w, err := os.Pipe()
 		if err != nil {
 			return nil, err
 		}
-		theirs[i], ours[i] = w, r
+		childEnds[i], workerEnds[i] = w, r
 		// The child reads the pipe for requests, and writes the other three.
-		if i == 0 {
-			theirs[i], ours[i] = r, w
+		if i == requests {
+			childEnds[i], workerEnds[i] = r, w
 		}
 	}
 	l := &Link{}
-	if l.requests, err = quietpipe.Open(ours[0]); err != nil {
+	if l.requests, err = quietpipe.Open(workerEnds[requests]); err != nil {
 		return nil, err
 	}
-	if l.responses, err = quietpipe.Open(ours[1]); err != nil {
+	if l.responses, err = quietpipe.Open(workerEnds[responses]); err != nil {
 		return nil, err
 	}
 	l.reader = bufio.NewReaderSize(l.responses, frame.ReadAhead)
-	output, err := NewOutput(ours[2], ours[3], keep)
+	output, err := NewOutput(workerEnds[stdout], workerEnds[stderr], keepBytes)
 	if err != nil {
 		return nil, err
 	}
-	return &Pipes{Link: l, Output: output, Requests: theirs[0], Responses: theirs[1], Stdout: theirs[2], Stderr: theirs[3]}, nil
+	return &Pipes{Link: l, Output: output, Requests: childEnds[requests], Responses: childEnds[responses], Stdout: childEnds[stdout], Stderr: childEnds[stderr]}, nil
 }
 
 // Started closes the ends of the child. If err, the error of its start, is not nil, it also closes
@@ -113,7 +114,7 @@ type Link struct {
 	exchanging   bool
 	deadline     time.Time     // of the exchange
 	timeout      time.Duration // of each input
-	restarts     int           // how often the timeout can still begin again; the worker does not trust the child
+	restartsLeft int           // how often the timeout can still begin again; the worker does not trust the child
 }
 
 // SetDeadline sets the deadline of reads and writes outside an exchange.
@@ -129,7 +130,10 @@ func (l *Link) Begin(timeout time.Duration, restarts int) Interruption {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.interruption == NotInterrupted {
-		l.exchanging, l.deadline, l.timeout, l.restarts = true, time.Now().Add(timeout), timeout, restarts
+		l.exchanging = true
+		l.deadline = time.Now().Add(timeout)
+		l.timeout = timeout
+		l.restartsLeft = restarts
 		l.SetDeadline(l.deadline)
 	}
 	return l.interruption
@@ -139,8 +143,8 @@ func (l *Link) Begin(timeout time.Duration, restarts int) Interruption {
 func (l *Link) NextInput() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.restarts > 0 && l.interruption == NotInterrupted {
-		l.restarts--
+	if l.restartsLeft > 0 && l.interruption == NotInterrupted {
+		l.restartsLeft--
 		l.deadline = time.Now().Add(l.timeout)
 		l.SetDeadline(l.deadline)
 	}
@@ -178,20 +182,20 @@ func (l *Link) Expired() Interruption {
 	return l.interruption
 }
 
-// past is a deadline that wakes the goroutine that reads or writes.
-var past = time.Unix(1, 0)
+// pastDeadline is a deadline that wakes the goroutine that reads or writes.
+var pastDeadline = time.Unix(1, 0)
 
 // Interrupt ends the current exchange. Without one, it prevents the next exchange, unless Reset is
 // called first.
-func (l *Link) Interrupt(r Interruption) {
+func (l *Link) Interrupt(reason Interruption) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if r <= l.interruption {
+	if reason <= l.interruption {
 		return
 	}
-	l.interruption = r
+	l.interruption = reason
 	if l.exchanging {
-		l.SetDeadline(past)
+		l.SetDeadline(pastDeadline)
 	}
 }
 
@@ -204,10 +208,10 @@ func (l *Link) Grant(grace time.Duration) {
 	}
 }
 
-// HangUp closes the pipe for requests, and waits for a grace period that the child closes its end.
-// It discards what the child sends. It does not wait for an attempt that is discarded.
+// HangUp closes the pipe for requests, and waits up to a grace period until the child closes its
+// end. It discards what the child sends. It does not wait for an attempt that is discarded.
 func (l *Link) HangUp(grace time.Duration) {
-	l.SetDeadline(past)
+	l.SetDeadline(pastDeadline)
 	l.Grant(grace)
 	_ = l.requests.Close()
 	_, _ = io.Copy(io.Discard, l.reader)
@@ -215,14 +219,14 @@ func (l *Link) HangUp(grace time.Duration) {
 
 // StartRequest is frame.Start for a request whose values have about size bytes. A small request
 // reuses buf. The error is a *headroom.Error.
-func StartRequest(buf []byte, t byte, size int) (_ []byte, err error) {
+func StartRequest(buf []byte, frameType byte, size int) (_ []byte, err error) {
 	const otherBytes = 1 << 20 // for the source and the small fields
 	if size >= headroom.LargeBytes {
 		if buf, err = outcome.Allocate(size + otherBytes); err != nil {
 			return nil, err
 		}
 	}
-	return frame.Start(buf[:0], t), nil
+	return frame.Start(buf[:0], frameType), nil
 }
 
 // BlobBytes returns the greatest size of some byte slices in a frame.
@@ -248,19 +252,20 @@ func (l *Link) WriteAll(parts [][]byte) (int, error) {
 	for _, p := range parts {
 		size += len(p)
 	}
-	l.requestsSize.fit(l.requests.File, size)
+	l.requestsSize.growFor(l.requests.File, size)
 	return l.requests.WriteAll(parts)
 }
 
-// spareBytes is the free capacity of a large frame. It lets a variable get its head without a copy.
+// spareBytes is the free capacity of a large frame. It lets the caller put the head of an item
+// before a variable's data without a new allocation.
 const spareBytes = 8 << 10
 
 // Read reads a frame of at most limit bytes. For a large frame it first reserves memory, unless
 // budget is nil. The caller must release the reserved bytes. After a *headroom.Error the link is
 // unusable.
-func (l *Link) Read(limit uint32, budget *outcome.Budget) (t byte, body []byte, reserved int64, err error) {
-	t, body, err = frame.ReadWith(l.reader, limit, func(n int) ([]byte, error) {
-		l.responsesSize.fit(l.responses.File, n)
+func (l *Link) Read(limit uint32, budget *outcome.Budget) (frameType byte, body []byte, reserved int64, err error) {
+	frameType, body, err = frame.ReadWith(l.reader, limit, func(n int) ([]byte, error) {
+		l.responsesSize.growFor(l.responses.File, n)
 		if n < outcome.LargeResponse {
 			return nil, nil // the frame gets an ordinary buffer
 		}
@@ -279,7 +284,7 @@ func (l *Link) Read(limit uint32, budget *outcome.Budget) (t byte, body []byte, 
 		budget.Release(reserved)
 		reserved = 0
 	}
-	return t, body, reserved, err
+	return frameType, body, reserved, err
 }
 
 // IsSilent reports whether the pipe from the child is open and empty. Any goroutine can call it.

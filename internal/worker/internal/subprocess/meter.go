@@ -17,7 +17,7 @@ import (
 
 const (
 	// The worker asks the kernel for the peak only if attempts have allocated smallBytes since the
-	// last time, or if the attempt has used smallCPU. The answer costs as much as a part of a tiny
+	// last time, or if the attempt has used smallCPU. Asking would noticeably slow down a tiny
 	// cell.
 	smallBytes = 4 << 20
 	smallCPU   = 2 * time.Millisecond
@@ -30,7 +30,8 @@ const (
 // for the runtime's own records, and half for the remains of earlier attempts.
 func Slack(memory int64) int64 { return 32<<20 + memory/32 }
 
-// Mappable returns the bytes that an attempt with this much memory can map.
+// Mappable returns the bytes that an attempt with this much memory can map. The Go runtime maps
+// more than it keeps resident.
 func Mappable(memory int64) int64 { return memory + memory/4 + 96<<20 }
 
 // Size is the memory of a child in bytes. It is zero if the system does not show it.
@@ -48,16 +49,16 @@ type Meter struct {
 	Fresh        Size  // before the first attempt
 	FreshPrivate int64 // likewise, see Private
 
-	reader    *procfs.Reader
-	floor     int64        // the kernel's peak after the last reset
-	mapped    int64        // at that time
-	files     int64        // the pages of files at that time, which children share
-	grown     int64        // by how much the attempt that has just ended has raised mapped
-	unread    int64        // allocated by ended attempts since the last reset
-	allocated int64        // allocated by the current attempt, as far as the child has reported it
-	sampled   atomic.Int64 // the most resident memory that Sample has seen during the current attempt
-	lent      atomic.Int64 // bytes in use of the memory that it shares with the worker
-	exceeded  atomic.Bool  // the child has been beyond the limit of the current attempt
+	reader         *procfs.Reader
+	resetPeakBytes int64        // the kernel's peak after the last reset
+	mapped         int64        // the mapped memory at the last measurement
+	fileBytes      int64        // the pages of files at the last reset, which children share
+	mappedGrowth   int64        // by how much the attempt that has just ended has raised mapped
+	unmeasured     int64        // allocated by ended attempts since the last reset
+	allocated      int64        // allocated by the current attempt, as far as the child has reported it
+	sampledPeak    atomic.Int64 // the most resident memory that Sample has seen during the current attempt
+	sharedBytes    atomic.Int64 // bytes in use of the memory that it shares with the worker
+	exceeded       atomic.Bool  // the child has been beyond the limit of the current attempt
 }
 
 // NewMeter returns the meter of the child that a reader measures.
@@ -74,27 +75,29 @@ func (m *Meter) Ready() {
 // Size returns the present memory of the child.
 func (m *Meter) Size() Size {
 	resident, mapped := m.reader.Size()
-	return Size{resident, mapped}
+	return Size{Resident: resident, Mapped: mapped}
 }
 
 // CPU returns the processor time of the child's whole life, or 0 if it has been reaped.
 func (m *Meter) CPU() time.Duration { return m.reader.CPU() }
 
-// resetPeak lowers the kernel's peak to the present memory if the system permits that. The argument
-// high is the peak until now.
-func (m *Meter) resetPeak(high int64) {
+// resetPeak lowers the kernel's peak to the present memory if the system permits that. Otherwise
+// the given peak stays.
+func (m *Meter) resetPeak(peak int64) {
 	isReset := m.reader.ResetPeak()
 	private, files := m.reader.Shares()
 	if isReset {
-		high = private + files
+		peak = private + files
 	}
-	m.floor, m.files, m.unread = high, files, 0
+	m.resetPeakBytes = peak
+	m.fileBytes = files
+	m.unmeasured = 0
 }
 
 // Begin prepares the meter for an attempt.
 func (m *Meter) Begin() {
-	m.allocated, m.grown = 0, 0
-	m.sampled.Store(0)
+	m.allocated, m.mappedGrowth = 0, 0
+	m.sampledPeak.Store(0)
 	m.exceeded.Store(false)
 }
 
@@ -105,22 +108,22 @@ func (m *Meter) Allocated(bytes int64) { m.allocated += bytes }
 func (m *Meter) AllocatedBytes() int64 { return m.allocated }
 
 // Resident estimates the resident memory of an idle child.
-func (m *Meter) Resident() int64 { return m.floor + m.unread }
+func (m *Meter) Resident() int64 { return m.resetPeakBytes + m.unmeasured }
 
 // Lend records that the worker has filled the first bytes of the memory that it shares with only
 // this child. The kernel counts them among the pages of files, although only the end of the child
 // frees them.
-func (m *Meter) Lend(bytes int64) { m.lent.Store(max(m.lent.Load(), bytes)) }
+func (m *Meter) Lend(bytes int64) { m.sharedBytes.Store(max(m.sharedBytes.Load(), bytes)) }
 
 // Private measures the memory that the child shares with no other child. It is safe for concurrent
 // use.
 func (m *Meter) Private() int64 {
 	private, _ := m.reader.Shares()
-	return private + m.lent.Load()
+	return private + m.sharedBytes.Load()
 }
 
 // IdlePrivate estimates the result of Private for an idle child, without asking the kernel.
-func (m *Meter) IdlePrivate() int64 { return max(m.Resident()-m.files, 0) + m.lent.Load() }
+func (m *Meter) IdlePrivate() int64 { return max(m.Resident()-m.fileBytes, 0) + m.sharedBytes.Load() }
 
 // Growth returns the part of Resident that an unused child did not have.
 func (m *Meter) Growth() int64 { return max(m.Resident()-m.Fresh.Resident, 0) }
@@ -134,11 +137,11 @@ func (m *Meter) RecordRemains() { m.mapped = m.Size().Mapped }
 // SizeLimit returns the size of the child beyond which the worker lets an attempt fail. Its
 // arguments are the memory for which the task has asked, the default if that is 0, the namespace
 // overhead, and the kernel's limit. The memory of an unused child comes on top.
-func (m *Meter) SizeLimit(asked, usual, overhead, kernel int64) Size {
+func (m *Meter) SizeLimit(asked, defaultMemory, overhead, kernelLimit int64) Size {
 	if asked > 0 {
-		return Size{m.Fresh.Resident + asked + Slack(asked) + overhead, kernel}
+		return Size{Resident: m.Fresh.Resident + asked + Slack(asked) + overhead, Mapped: kernelLimit}
 	}
-	return Size{m.Fresh.Resident + usual + overhead, m.Fresh.Mapped + kernel}
+	return Size{Resident: m.Fresh.Resident + defaultMemory + overhead, Mapped: m.Fresh.Mapped + kernelLimit}
 }
 
 // Tolerate raises the first limit of an attempt above the garbage that the child has not returned
@@ -154,7 +157,7 @@ func (m *Meter) Tolerate(limit Size) Size {
 // Sample measures a busy child, and reports whether it exceeds the limit of its attempt.
 func (m *Meter) Sample(limit Size) (size Size, exceeded bool) {
 	size = m.Size()
-	m.sampled.Store(max(size.Resident, m.sampled.Load()))
+	m.sampledPeak.Store(max(size.Resident, m.sampledPeak.Load()))
 	exceeded = size.exceeds(limit)
 	if exceeded {
 		m.exceeded.Store(true)
@@ -174,46 +177,50 @@ func (m *Meter) CheckPeak(limit Size) {
 func (m *Meter) Exceeded() bool { return m.exceeded.Load() }
 
 // Suits reports whether an attempt that asks for this much memory would get it in the child, and no
-// more. The argument explained is the mapped memory that the child's namespace accounts for.
-func (m *Meter) Suits(memory, explained int64) bool {
-	return memory == 0 || m.Size().Mapped-m.Fresh.Mapped <= min(Slack(memory)/2, maxRemains)+explained
+// more. namespaceMapped is the mapped memory that the child's namespace accounts for.
+func (m *Meter) Suits(memory, namespaceMapped int64) bool {
+	return memory == 0 || m.Size().Mapped-m.Fresh.Mapped <= min(Slack(memory)/2, maxRemains)+namespaceMapped
 }
 
 // Bloated reports whether the child has mapped more than the kernel's limit, or whether the attempt
-// that has just ended has added more than growth to that amount.
-func (m *Meter) Bloated(kernel, growth int64) bool { return m.mapped > kernel || m.grown > growth }
+// that has just ended has added more than maxGrowth to that amount.
+func (m *Meter) Bloated(kernelLimit, maxGrowth int64) bool {
+	return m.mapped > kernelLimit || m.mappedGrowth > maxGrowth
+}
 
 // Measure returns the usage of the attempt that has just ended in the child, and records whether it
-// has exceeded its limit. d is nil if the child lives. cpuBefore is its CPU before the attempt, and
-// held is the memory of the namespace that the child already had. The limit is zero if the attempt
-// has ended before it reached the child.
-func (m *Meter) Measure(d *Death, cpuBefore time.Duration, held int64, limit Size) *api.Usage {
-	allocated, sampled, base := m.allocated, m.sampled.Load(), m.Fresh.Resident+held
+// has exceeded its limit. death is nil if the child lives. cpuBefore is its CPU before the attempt,
+// and namespaceBytes is the memory of the namespace that the child already had. The limit is zero
+// if the attempt has ended before it reached the child.
+func (m *Meter) Measure(death *Death, cpuBefore time.Duration, namespaceBytes int64, limit Size) *api.Usage {
+	allocated, sampled := m.allocated, m.sampledPeak.Load()
+	base := m.Fresh.Resident + namespaceBytes // what the attempt counts without any allocation
 	if m.Fresh.Resident == 0 {
 		return &api.Usage{} // the system does not show it
 	}
-	if d != nil { // its allocations are unknown
-		high := max(d.Peak, sampled, m.Resident())
-		// The peak has hardly risen, so it may be garbage of earlier attempts. Count only the
-		// growth.
-		if high < m.Resident()/8*9 {
-			high = min(high, base+high-m.Resident())
+	if death != nil { // its allocations are unknown
+		kernelPeak := max(death.Peak, sampled, m.Resident())
+		// If the peak has risen by less than an eighth, it may be garbage of earlier attempts.
+		// Count only the growth.
+		if kernelPeak < m.Resident()/8*9 {
+			kernelPeak = min(kernelPeak, base+kernelPeak-m.Resident())
 		}
-		return &api.Usage{Cpu: int64(max(d.CPU-cpuBefore, 0)), PeakMemory: high}
+		return &api.Usage{Cpu: int64(max(death.CPU-cpuBefore, 0)), PeakMemory: kernelPeak}
 	}
 	cpu := max(m.CPU()-cpuBefore, 0)
-	if cpu < smallCPU && m.unread+allocated < smallBytes {
-		m.unread += allocated
+	if cpu < smallCPU && m.unmeasured+allocated < smallBytes {
+		m.unmeasured += allocated
 		return &api.Usage{Cpu: int64(cpu), PeakMemory: min(m.Resident(), base+allocated)}
 	}
 	status := m.reader.Status()
-	high, mapped := status.Peak, status.Mapped
-	peak := min(high, base+max(allocated, high-m.Resident()))
-	m.mapped, m.grown = mapped, mapped-m.mapped
+	kernelPeak, mapped := status.Peak, status.Mapped
+	peak := min(kernelPeak, base+max(allocated, kernelPeak-m.Resident()))
+	m.mappedGrowth = mapped - m.mapped
+	m.mapped = mapped
 	used := Size{Resident: peak, Mapped: mapped}
 	if limit != (Size{}) && used.exceeds(limit) {
 		m.exceeded.Store(true)
 	}
-	m.resetPeak(high)
+	m.resetPeak(kernelPeak)
 	return &api.Usage{Cpu: int64(cpu), PeakMemory: peak}
 }

@@ -15,6 +15,13 @@ import (
 	"farm/internal/api"
 )
 
+// The output of a child takes two ways. Its first and last bytes are kept for the report of the
+// attempt. Meanwhile it is streamed to the leader, at a limited rate, for clients that follow the
+// task.
+//
+// Output also watches standard error for a crash message of the Go runtime, which explains the
+// death of the child. The stack trace after that message is removed from the output.
+
 const (
 	sendSize        = 4 << 10            // bytes of output that are sent without delay
 	streamInterval  = agent.TickInterval // time that less output waits for more
@@ -26,17 +33,24 @@ const (
 	endBytes        = 32 << 10           // the last bytes of each stream that a failed attempt keeps
 )
 
+// The indexes of the two streams in the arrays of Output.
+const (
+	stdoutStream = 0
+	stderrStream = 1
+)
+
 // OutputFunc sends output of an attempt to the leader. offset is the position of data in
 // the stream. The function must not block, and must not use data after it returns.
 type OutputFunc func(stderr bool, offset int64, data []byte)
 
 // OutputOf returns the function that sends the output of an attempt through its agent.
-func OutputOf(g *agent.Agent, a *attempts.Attempt) OutputFunc {
-	if a.OnFastPath { // the leader does not know it
+func OutputOf(workerAgent *agent.Agent, attempt *attempts.Attempt) OutputFunc {
+	if attempt.OnFastPath { // the leader does not know it
 		return func(bool, int64, []byte) {}
 	}
-	return func(stderr bool, at int64, data []byte) {
-		g.Output(&api.Output{Task: a.Task, Attempt: a.Number, Stderr: stderr, At: uint64(at) + 1, Data: bytes.Clone(data)})
+	return func(stderr bool, offset int64, data []byte) {
+		// At counts from 1, so that 0 means an unknown position.
+		workerAgent.Output(&api.Output{Task: attempt.Task, Attempt: attempt.Number, Stderr: stderr, At: uint64(offset) + 1, Data: bytes.Clone(data)})
 	}
 }
 
@@ -53,19 +67,19 @@ func OutcomeOf(stdout, stderr Capture) *api.Outcome {
 type Capture struct {
 	Kept          []byte // the first bytes of the output, up to the limit
 	Total         int64  // bytes that the attempt has written
-	last          []byte // the newest bytes that did not fit into Kept
+	overflow      []byte // the newest bytes that did not fit into Kept
 	pending       []byte // output that is not sent yet
 	pendingOffset int64  // offset of pending
 	omitted       bool   // output was omitted from the stream; sending resumes when Kept is full, because Kept has the rest
-	budget        int    // bytes that can be added to pending before the next call of SendPending
+	sendBudget    int    // bytes that can be added to pending before the next call of SendPending
 
 	// Standard error can contain a crash message of the runtime. The stack trace after it
 	// describes the engine and does not help users, so it is removed.
-	crashMessage []byte    // possible crash message, up to maxCrashMessage bytes; nil if there is none
-	crashOffset  int64     // offset of crashMessage
-	crashTime    time.Time // time when crashMessage began; output waits for crashDelay, because a stack trace can follow
-	traced       int       // goroutines in the stack trace after crashMessage
-	crashInLine  bool      // the current line contains the beginning of a crash message
+	crashMessage     []byte    // possible crash message, up to maxCrashMessage bytes; nil if there is none
+	crashOffset      int64     // offset of crashMessage
+	crashTime        time.Time // time when crashMessage began; output waits for crashDelay, because a stack trace can follow
+	tracedGoroutines int       // goroutines in the stack trace after crashMessage
+	crashInLine      bool      // the current line contains the beginning of a crash message
 }
 
 // Output reads standard output and standard error of a child and attributes them to
@@ -80,29 +94,29 @@ type Output struct {
 	// goroutines that takes minutes. Set it before Begin.
 	OnLongTrace func()
 
-	limit int
+	keepBytes int // limit of Capture.Kept
 
 	mu      sync.Mutex
 	send    OutputFunc // nil between attempts, when output is dropped
-	streams [2]Capture // 0 is standard output, and 1 is standard error
+	streams [2]Capture
 	pipes   [2]*os.File
 	raw     [2]syscall.RawConn
-	polled  [2]unix.PollFd
-	hold    hold
+	pollFDs [2]unix.PollFd
+	hold    readHold
 	readers sync.WaitGroup
 }
 
 // NewOutput starts to read two pipes, which Close closes. It keeps limit bytes of each for an
 // attempt.
 func NewOutput(stdout, stderr *os.File, limit int) (*Output, error) {
-	r := &Output{limit: limit, pipes: [2]*os.File{stdout, stderr}}
+	r := &Output{keepBytes: limit, pipes: [2]*os.File{stdout, stderr}}
 	for i, f := range r.pipes {
 		raw, err := f.SyscallConn()
 		if err != nil {
 			return nil, err
 		}
 		r.raw[i] = raw
-		if err := raw.Control(func(fd uintptr) { r.polled[i] = unix.PollFd{Fd: int32(fd), Events: unix.POLLIN} }); err != nil {
+		if err := raw.Control(func(fd uintptr) { r.pollFDs[i] = unix.PollFd{Fd: int32(fd), Events: unix.POLLIN} }); err != nil {
 			return nil, err
 		}
 	}
@@ -113,20 +127,20 @@ func NewOutput(stdout, stderr *os.File, limit int) (*Output, error) {
 }
 
 // read reads from a pipe until its end.
-func (r *Output) read(i int) {
-	_ = r.raw[i].Read(func(fd uintptr) bool { return r.readAvailable(i, int(fd)) })
+func (o *Output) read(stream int) {
+	_ = o.raw[stream].Read(func(fd uintptr) bool { return o.readAvailable(stream, int(fd)) })
 }
 
 // readAvailable reads the available data. It reports whether the pipe has ended.
-func (r *Output) readAvailable(i, fd int) (end bool) {
+func (o *Output) readAvailable(stream, fd int) (end bool) {
 	for {
-		r.mu.Lock()
-		if !r.awaitEndOfHold() {
-			r.mu.Unlock()
+		o.mu.Lock()
+		if !o.awaitEndOfHold() {
+			o.mu.Unlock()
 			return false
 		}
-		end, more := r.readOnce(i, fd)
-		r.mu.Unlock()
+		end, more := o.readOnce(stream, fd)
+		o.mu.Unlock()
 		if !more {
 			return end
 		}
@@ -137,7 +151,7 @@ var readBuffers = sync.Pool{New: func() any { return new([pipeReadSize]byte) }}
 
 // readOnce reads once. end reports whether the pipe has ended, and more whether another
 // read makes sense. The caller must hold mu.
-func (r *Output) readOnce(i, fd int) (end, more bool) {
+func (o *Output) readOnce(stream, fd int) (end, more bool) {
 	buf := readBuffers.Get().(*[pipeReadSize]byte)
 	defer readBuffers.Put(buf)
 	n, errno := readNow(fd, buf[:])
@@ -149,20 +163,20 @@ func (r *Output) readOnce(i, fd int) (end, more bool) {
 	case errno != 0 || n <= 0:
 		return true, false
 	}
-	r.add(i, buf[:n])
+	o.add(stream, buf[:n])
 	return false, true
 }
 
 // drain reads the data that is in the pipes now. It reads at most the capacity of each
 // pipe, because a child can write without end. The caller must hold mu.
-func (r *Output) drain() {
-	if allEmpty(r.polled[:]) {
+func (o *Output) drain() {
+	if allEmpty(o.pollFDs[:]) {
 		return // most cells print nothing, and this takes only one system call
 	}
-	for i, raw := range r.raw {
+	for i, raw := range o.raw {
 		_ = raw.Control(func(fd uintptr) {
 			for range maxDrainReads {
-				if _, more := r.readOnce(i, int(fd)); !more {
+				if _, more := o.readOnce(i, int(fd)); !more {
 					return
 				}
 			}
@@ -170,53 +184,55 @@ func (r *Output) drain() {
 	}
 }
 
-// maxDrainReads is the number of reads that empty a full pipe.
+// maxDrainReads is the number of reads that empty a full pipe of 1 MiB, the usual maximum.
 const maxDrainReads = 1<<20/pipeReadSize + 1
 
 // add adds data to the current attempt. The caller must hold mu.
-func (r *Output) add(i int, data []byte) {
-	if r.send == nil {
+func (o *Output) add(stream int, data []byte) {
+	if o.send == nil {
 		return
 	}
-	c := &r.streams[i]
-	if r.Observe != nil {
-		r.Observe(i == 1, data)
+	capture := &o.streams[stream]
+	if o.Observe != nil {
+		o.Observe(stream == stderrStream, data)
 	}
-	if i == 1 && r.Observe == nil {
-		r.addStderr(c, data)
+	if stream == stderrStream && o.Observe == nil {
+		o.addStderr(capture, data)
 	} else {
-		c.add(data, r.limit)
+		capture.add(data, o.keepBytes)
 	}
-	if len(c.pending) >= sendSize && !c.delayed() {
-		r.flush(i)
+	if len(capture.pending) >= sendSize && !capture.awaitsStackTrace() {
+		o.flush(stream)
 	}
 }
 
 // addStderr adds data and looks for a crash message. The message can begin in the middle of
 // a line, because the cell may not have ended its own line. Only the first match in a line
 // counts.
-func (r *Output) addStderr(c *Capture, data []byte) {
+func (o *Output) addStderr(capture *Capture, data []byte) {
 	for len(data) > 0 {
 		line := data
 		if end := bytes.IndexByte(data, '\n'); end >= 0 {
 			line = data[:end+1]
 		}
 		data = data[len(line):]
-		if at := findCrash(line); at >= 0 && !c.crashInLine {
-			c.crashInLine = true
-			if !c.continuesCrash(line[:at]) {
-				c.add(line[:at], r.limit)
-				r.flush(1)
+		if at := findCrash(line); at >= 0 && !capture.crashInLine {
+			capture.crashInLine = true
+			if !capture.continuesCrash(line[:at]) {
+				capture.add(line[:at], o.keepBytes)
+				o.flush(stderrStream)
 				// The message is empty but not nil, so Capture.add appends to it.
-				c.crashMessage, c.crashOffset, c.crashTime = []byte{}, c.Total, time.Now()
-				c.traced = 0
+				capture.crashMessage = []byte{}
+				capture.crashOffset = capture.Total
+				capture.crashTime = time.Now()
+				capture.tracedGoroutines = 0
 				line = line[at:]
 			}
 		}
-		c.add(line, r.limit)
-		r.countTraced(c, line)
+		capture.add(line, o.keepBytes)
+		o.countTraced(capture, line)
 		if line[len(line)-1] == '\n' {
-			c.crashInLine = false
+			capture.crashInLine = false
 		}
 	}
 }
@@ -225,16 +241,16 @@ func (r *Output) addStderr(c *Capture, data []byte) {
 var tracedMark = []byte(" gp=")
 
 // countTraced counts the goroutine whose stack begins in a line of standard error.
-func (r *Output) countTraced(c *Capture, line []byte) {
+func (o *Output) countTraced(capture *Capture, line []byte) {
 	// A panic prints only one stack. But a cell can log a panic that it has recovered, and then
 	// print any text.
-	isFatal := c.crashMessage != nil && !bytes.HasPrefix(c.crashMessage, panicPrefix)
-	if r.OnLongTrace == nil || !isFatal || !bytes.Contains(line, tracedMark) {
+	isFatal := capture.crashMessage != nil && !bytes.HasPrefix(capture.crashMessage, panicPrefix)
+	if o.OnLongTrace == nil || !isFatal || !bytes.Contains(line, tracedMark) {
 		return
 	}
-	c.traced++
-	if c.traced == maxTraced {
-		r.OnLongTrace()
+	capture.tracedGoroutines++
+	if capture.tracedGoroutines == maxTraced {
+		o.OnLongTrace()
 	}
 }
 
@@ -242,29 +258,40 @@ func (r *Output) countTraced(c *Capture, line []byte) {
 // it in its line. That is true of a panic during a panic, of the signal that caused a crash, and of
 // further threads that find no memory.
 func (c *Capture) continuesCrash(before []byte) bool {
-	return c.crashMessage != nil && (string(before) == "\t" || string(before) == "[signal " || c.delayed() && lacksMemory(slices.Concat(c.crashMessage, before, []byte{'\n'})))
+	if c.crashMessage == nil {
+		return false
+	}
+	if string(before) == "\t" || string(before) == "[signal " {
+		return true
+	}
+	return c.awaitsStackTrace() && lacksMemory(slices.Concat(c.crashMessage, before, []byte{'\n'}))
 }
 
+// add appends data to the kept output, which has at most limit bytes, to the output that waits to
+// be sent, and to a possible crash message.
 func (c *Capture) add(data []byte, limit int) {
 	if len(data) == 0 {
 		return
 	}
-	before := c.Total
+	offset := c.Total
 	c.Total += int64(len(data))
 	fit := min(len(data), limit-len(c.Kept))
 	c.Kept = append(c.Kept, data[:fit]...)
-	c.last = append(c.last, data[fit:]...)
-	if len(c.last) > 4*endBytes { // seldom, so that a long output is not copied again and again
-		c.last = c.last[:copy(c.last, c.last[len(c.last)-endBytes:])]
+	c.overflow = append(c.overflow, data[fit:]...)
+	// Only the last endBytes matter. They move to the front seldom, to keep the copying cheap.
+	if len(c.overflow) > 4*endBytes {
+		c.overflow = c.overflow[:copy(c.overflow, c.overflow[len(c.overflow)-endBytes:])]
 	}
 	if len(c.pending) == 0 {
-		c.pendingOffset = before
-		c.omitted = c.omitted && before < int64(limit)
+		c.pendingOffset = offset
+		if offset >= int64(limit) { // Kept is full, so sending resumes after a gap
+			c.omitted = false
+		}
 	}
 	if !c.omitted {
-		n := min(len(data), c.budget)
+		n := min(len(data), c.sendBudget)
 		c.pending = append(c.pending, data[:n]...)
-		c.budget -= n
+		c.sendBudget -= n
 		c.omitted = n < len(data)
 	}
 	if c.crashMessage != nil {
@@ -274,18 +301,19 @@ func (c *Capture) add(data []byte, limit int) {
 
 // End returns the last bytes of the output, without the given number of bytes at its beginning. It
 // returns nil if there are none or they are unknown.
-func (c *Capture) End(first int) []byte {
-	n := int(min(c.Total-int64(first), endBytes))
-	if n <= 0 || c.last == nil && c.Total > int64(len(c.Kept)) {
+func (c *Capture) End(skip int) []byte {
+	n := int(min(c.Total-int64(skip), endBytes))
+	endIsUnknown := c.overflow == nil && c.Total > int64(len(c.Kept))
+	if n <= 0 || endIsUnknown {
 		return nil
 	}
-	end := slices.Concat(c.Kept[max(len(c.Kept)-n, 0):], c.last)
+	end := slices.Concat(c.Kept[max(len(c.Kept)-n, 0):], c.overflow)
 	return end[max(len(end)-n, 0):]
 }
 
-// delayed reports whether pending output must wait, because it can be the beginning of a
+// awaitsStackTrace reports whether pending output must wait, because it can be the beginning of a
 // crash.
-func (c *Capture) delayed() bool {
+func (c *Capture) awaitsStackTrace() bool {
 	return c.crashMessage != nil && time.Since(c.crashTime) < crashDelay
 }
 
@@ -300,107 +328,115 @@ func findCrash(line []byte) int {
 	return at
 }
 
-func (r *Output) flush(i int) {
-	if c := &r.streams[i]; len(c.pending) > 0 && r.send != nil {
-		r.send(i == 1, c.pendingOffset, c.pending)
-		c.pending = c.pending[:0]
+func (o *Output) flush(stream int) {
+	if capture := &o.streams[stream]; len(capture.pending) > 0 && o.send != nil {
+		o.send(stream == stderrStream, capture.pendingOffset, capture.pending)
+		capture.pending = capture.pending[:0]
 	}
 }
 
 // SendPending sends the waiting output.
-func (r *Output) SendPending() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for i := range r.streams {
-		r.streams[i].budget = streamBudget
-		if !r.streams[i].delayed() {
-			r.flush(i)
+func (o *Output) SendPending() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for i := range o.streams {
+		o.streams[i].sendBudget = streamBudget
+		if !o.streams[i].awaitsStackTrace() {
+			o.flush(i)
 		}
 	}
 }
 
 // Annotate adds a line to standard error if the attempt has written anything.
-func (r *Output) Annotate(line string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.drain()
-	if r.streams[0].Total+r.streams[1].Total > 0 {
-		r.streams[1].add([]byte(line+"\n"), r.limit)
+func (o *Output) Annotate(line string) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.drain()
+	if o.streams[stdoutStream].Total+o.streams[stderrStream].Total > 0 {
+		o.streams[stderrStream].add([]byte(line+"\n"), o.keepBytes)
 	}
 }
 
 // Observed calls f under the lock, after Observe has got all that the child has written.
-func (r *Output) Observed(f func()) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.drain()
+func (o *Output) Observed(f func()) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.drain()
 	f()
 }
 
 // Append adds a line to standard error, as if the child had written it.
-func (r *Output) Append(line string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if kept := r.streams[1].Kept; len(kept) > 0 && kept[len(kept)-1] != '\n' {
+func (o *Output) Append(line string) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if kept := o.streams[stderrStream].Kept; len(kept) > 0 && kept[len(kept)-1] != '\n' {
 		line = "\n" + line
 	}
-	r.add(1, []byte(line+"\n"))
+	o.add(stderrStream, []byte(line+"\n"))
 }
 
 // Begin starts to collect the output of a new attempt.
-func (r *Output) Begin(out OutputFunc) { r.Resume(out, Capture{}, Capture{}) }
+func (o *Output) Begin(out OutputFunc) { o.Resume(out, Capture{}, Capture{}) }
 
 // Resume is like Begin for an attempt that has begun in another child. stdout and stderr are the
 // results of End there.
-func (r *Output) Resume(out OutputFunc, stdout, stderr Capture) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.drain() // output that remains from earlier attempts belongs to no attempt
-	stdout.budget, stderr.budget, stderr.crashMessage = streamBudget, streamBudget, nil
-	r.streams = [2]Capture{stdout, stderr}
-	r.send = out
+func (o *Output) Resume(out OutputFunc, stdout, stderr Capture) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.drain() // output that remains from earlier attempts belongs to no attempt
+	stdout.sendBudget, stderr.sendBudget = streamBudget, streamBudget
+	stderr.crashMessage = nil
+	o.streams = [2]Capture{stdout, stderr}
+	o.send = out
 }
 
 // End returns the output of the attempt. dead means that the child ended by itself. Then
 // the stack trace of its runtime is removed.
-func (r *Output) End(dead bool) (stdout, stderr Capture) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.hold.end()
-	r.drain()
-	if c := &r.streams[1]; dead && c.crashMessage != nil {
-		c.crashMessage = plainCrash(c.crashMessage)
-		if c.delayed() {
-			c.pending, c.pendingOffset = append(c.pending[:0], c.crashMessage...), c.crashOffset
-		}
-		if c.crashOffset <= int64(len(c.Kept)) {
-			c.Kept = append(cutPreface(c.Kept[:c.crashOffset]), c.crashMessage[:min(len(c.crashMessage), r.limit-int(c.crashOffset))]...)
-		}
-		c.last = nil // it has the stack trace
-		c.Total = min(c.Total, c.crashOffset+int64(len(c.crashMessage)))
+func (o *Output) End(dead bool) (stdout, stderr Capture) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.hold.end()
+	o.drain()
+	if capture := &o.streams[stderrStream]; dead && capture.crashMessage != nil {
+		capture.removeStackTrace(o.keepBytes)
 	}
-	r.flush(0)
-	r.flush(1)
-	r.send = nil
-	stdout, stderr = r.streams[0], r.streams[1]
-	r.streams = [2]Capture{}
+	o.flush(stdoutStream)
+	o.flush(stderrStream)
+	o.send = nil
+	stdout, stderr = o.streams[stdoutStream], o.streams[stderrStream]
+	o.streams = [2]Capture{}
 	return stdout, stderr
 }
 
+// removeStackTrace ends the output with its crash message. Kept can have at most limit bytes.
+func (c *Capture) removeStackTrace(limit int) {
+	c.crashMessage = plainCrash(c.crashMessage)
+	if c.awaitsStackTrace() { // nothing of the crash has been sent yet
+		c.pending = append(c.pending[:0], c.crashMessage...)
+		c.pendingOffset = c.crashOffset
+	}
+	if c.crashOffset <= int64(len(c.Kept)) {
+		fit := min(len(c.crashMessage), limit-int(c.crashOffset))
+		c.Kept = append(cutPreface(c.Kept[:c.crashOffset]), c.crashMessage[:fit]...)
+	}
+	c.overflow = nil // it has the stack trace
+	c.Total = min(c.Total, c.crashOffset+int64(len(c.crashMessage)))
+}
+
 // CrashMessage returns the crash message of a dead child, nil if there is none.
-func (r *Output) CrashMessage() []byte {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.drain()
-	return r.streams[1].crashMessage
+func (o *Output) CrashMessage() []byte {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.drain()
+	return o.streams[stderrStream].crashMessage
 }
 
 // Close closes the pipes and waits for the goroutines that read them.
-func (r *Output) Close() {
-	for _, p := range r.pipes {
+func (o *Output) Close() {
+	for _, p := range o.pipes {
 		_ = p.Close()
 	}
-	r.readers.Wait()
+	o.readers.Wait()
 }
 
 // plainCrash returns a crash message as the user sees it. A fault for lack of memory is no mistake
@@ -426,10 +462,10 @@ func cutTrace(message []byte) []byte {
 // message.
 func cutPreface(b []byte) []byte {
 	for {
-		line := b[bytes.LastIndexByte(bytes.TrimSuffix(b, []byte{'\n'}), '\n')+1:]
-		if !bytes.HasPrefix(line, []byte("runtime: ")) {
+		lastLine := bytes.LastIndexByte(bytes.TrimSuffix(b, []byte{'\n'}), '\n') + 1
+		if !bytes.HasPrefix(b[lastLine:], []byte("runtime: ")) {
 			return b
 		}
-		b = b[:len(b)-len(line)]
+		b = b[:lastLine]
 	}
 }

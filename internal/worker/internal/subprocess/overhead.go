@@ -14,7 +14,7 @@ import (
 const (
 	// maxExpansion is the most bytes of memory that a process may claim for each stored byte of its
 	// namespace. It is no estimate: it limits what a process gains by a leak or a false
-	// measurement. A list of tiny maps comes closest.
+	// measurement. Of real values, a list of tiny maps comes closest to it.
 	maxExpansion = 128
 	// minOverhead is the least measurement that counts, in bytes. The caches of an engine can take
 	// as much.
@@ -46,8 +46,8 @@ func NamespaceOverhead(held, maxOverhead int64) int64 {
 
 // Oversized reports whether a namespace has shrunk so much that its process holds mostly garbage.
 // The arguments are the overhead of the process, and the present MaxOverhead of the namespace. The
-// overhead after a task counts the old and the new variables, so it can be twice as large without
-// that.
+// overhead after a task counts the old and the new variables, so it can be twice the
+// maximum although nothing has shrunk.
 func Oversized(overhead, maxOverhead int64) bool { return maxOverhead < overhead/4 }
 
 // Outgrows reports whether a process holds more than the stored size of its namespace can explain.
@@ -60,7 +60,8 @@ func Outgrows(held, stored int64) bool {
 // ReadPhase decodes the frame with which a child announces a phase.
 func ReadPhase(body []byte) (p gcpace.Phase, held int64, err error) {
 	r := wire.NewReader(body)
-	p, held = gcpace.Phase(r.Byte()), ReadBytes(r)
+	p = gcpace.Phase(r.Byte())
+	held = ReadBytes(r)
 	if p > gcpace.Storing {
 		return 0, 0, wire.ErrCorrupt
 	}

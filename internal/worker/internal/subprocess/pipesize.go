@@ -5,9 +5,9 @@ import (
 	"sync/atomic"
 )
 
-// A frame that exceeds its pipe costs two switches of processes for each filling. So a pipe grows
-// with its first large frame. But all pipes of a user share a limit, usually 64 MiB, beyond which
-// Linux gives each new pipe only 8 KiB. So a worker has few large pipes.
+// A frame that exceeds its pipe costs two context switches each time the pipe fills. So a pipe
+// grows with its first large frame. But all pipes of a user share a limit, usually 64 MiB, beyond
+// which Linux gives each new pipe only 8 KiB. So a worker has few large pipes.
 const (
 	usualPipeBytes = 64 << 10
 	largePipeBytes = 256 << 10
@@ -20,11 +20,11 @@ var largePipes atomic.Int32
 // pipeSize is what a link knows about the capacity of one pipe.
 type pipeSize struct {
 	isLarge   atomic.Bool
-	isRefused bool
+	isRefused bool // the system has refused to enlarge it
 }
 
-// fit tries to enlarge a pipe if a frame exceeds it.
-func (s *pipeSize) fit(pipe *os.File, frameBytes int) {
+// growFor tries to enlarge a pipe if a frame exceeds it.
+func (s *pipeSize) growFor(pipe *os.File, frameBytes int) {
 	if frameBytes <= usualPipeBytes || s.isLarge.Load() || s.isRefused {
 		return
 	}

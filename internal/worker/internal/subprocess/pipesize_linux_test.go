@@ -13,8 +13,8 @@ func TestFewPipesAreLarge(t *testing.T) {
 			t.Fatal(err)
 		}
 		all = append(all, p)
-		p.Link.requestsSize.fit(p.Link.requests.File, usualPipeBytes+1)
-		p.Link.responsesSize.fit(p.Link.responses.File, usualPipeBytes)
+		p.Link.requestsSize.growFor(p.Link.requests.File, usualPipeBytes+1)
+		p.Link.responsesSize.growFor(p.Link.responses.File, usualPipeBytes)
 		if p.Link.responsesSize.isLarge.Load() || largePipes.Load() > maxLargePipes {
 			t.Errorf("%d links have %d large pipes", len(all), largePipes.Load())
 		}

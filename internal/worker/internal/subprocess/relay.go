@@ -35,8 +35,8 @@ type Relay struct {
 	ended  chan error // receives the error of the last write
 }
 
-// Add queues the body of a child's frame. The reply goes to l, as a frame of the given type.
-func (r *Relay) Add(l *Link, reply byte, body []byte) error {
+// Add queues the body of a child's frame. The reply goes to the link, as a frame of the given type.
+func (r *Relay) Add(link *Link, replyType byte, body []byte) error {
 	if r.Agent == nil || len(body) > maxCheckpointFrame {
 		return frame.ErrInvalid
 	}
@@ -44,7 +44,7 @@ func (r *Relay) Add(l *Link, reply byte, body []byte) error {
 		var ctx context.Context
 		ctx, r.cancel = context.WithCancel(context.Background())
 		r.frames, r.ended = make(chan []byte, 1), make(chan error, 1)
-		go func() { r.ended <- r.run(ctx, l, reply) }()
+		go func() { r.ended <- r.run(ctx, link, replyType) }()
 	}
 	select {
 	case r.frames <- body:
@@ -54,7 +54,7 @@ func (r *Relay) Add(l *Link, reply byte, body []byte) error {
 	}
 }
 
-func (r *Relay) run(ctx context.Context, l *Link, reply byte) error {
+func (r *Relay) run(ctx context.Context, link *Link, replyType byte) error {
 	for body := range r.frames {
 		data, err := r.call(ctx, body)
 		select {
@@ -62,33 +62,15 @@ func (r *Relay) run(ctx context.Context, l *Link, reply byte) error {
 			return nil
 		default:
 		}
-		if err := l.Reply(reply, data, err); err != nil {
+		if err := link.Reply(replyType, data, err); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// Reply answers a call of the child with data or an error, in a frame of type t.
-func (l *Link) Reply(t byte, data []byte, refusal error) error {
-	b, err := AppendReply(nil, t, data, refusal)
-	if err == nil {
-		_, err = l.Write(b)
-	}
-	return err
-}
-
-// AppendReply appends the frame that Link.Reply would send.
-func AppendReply(b []byte, t byte, data []byte, refusal error) ([]byte, error) {
-	message := ""
-	if refusal != nil {
-		message = refusal.Error()
-	}
-	whole := wire.AppendBytes(wire.AppendString(frame.Start(b, t), message), data)
-	_, err := frame.End(whole[len(b):])
-	return whole, err
-}
-
+// call saves or loads the checkpoint that the body of a frame describes, and returns the loaded
+// data.
 func (r *Relay) call(ctx context.Context, body []byte) ([]byte, error) {
 	in := wire.NewReader(body)
 	input, data := in.Uint(), in.Bytes()
@@ -113,4 +95,24 @@ func (r *Relay) Stop() (intact bool) {
 	err := <-r.ended
 	r.frames = nil
 	return err == nil
+}
+
+// Reply answers a call of the child with data or an error, in a frame of the given type.
+func (l *Link) Reply(frameType byte, data []byte, refusal error) error {
+	b, err := AppendReply(nil, frameType, data, refusal)
+	if err == nil {
+		_, err = l.Write(b)
+	}
+	return err
+}
+
+// AppendReply appends the frame that Link.Reply would send.
+func AppendReply(b []byte, frameType byte, data []byte, refusal error) ([]byte, error) {
+	message := ""
+	if refusal != nil {
+		message = refusal.Error()
+	}
+	whole := wire.AppendBytes(wire.AppendString(frame.Start(b, frameType), message), data)
+	_, err := frame.End(whole[len(b):])
+	return whole, err
 }

@@ -21,8 +21,8 @@ func readNow(fd int, b []byte) (int, syscall.Errno) {
 
 // allEmpty reports whether none of the descriptors has data or has ended.
 func allEmpty(fds []unix.PollFd) bool {
-	var at unix.Timespec
-	n, _, errno := unix.RawSyscall6(unix.SYS_PPOLL, uintptr(unsafe.Pointer(unsafe.SliceData(fds))), uintptr(len(fds)), uintptr(unsafe.Pointer(&at)), 0, 0, 0)
+	var noWait unix.Timespec
+	n, _, errno := unix.RawSyscall6(unix.SYS_PPOLL, uintptr(unsafe.Pointer(unsafe.SliceData(fds))), uintptr(len(fds)), uintptr(unsafe.Pointer(&noWait)), 0, 0, 0)
 	return n == 0 && errno == 0
 }
 
@@ -35,7 +35,7 @@ func EndsWithin(pid int, within time.Duration) bool {
 		if err == nil && info.Signo != 0 {
 			return true
 		}
-		if err != nil && err != unix.EINTR || time.Now().After(deadline) {
+		if (err != nil && err != unix.EINTR) || time.Now().After(deadline) {
 			return false
 		}
 	}

@@ -14,22 +14,23 @@ const (
 
 // Tail has the last bytes of standard error.
 type Tail struct {
-	last []byte
-	cut  bool
+	last      []byte
+	truncated bool
 }
 
 // Add takes the next bytes.
 func (t *Tail) Add(data []byte) {
 	t.last = append(t.last, data...)
 	if extra := len(t.last) - tailBytes; extra > 0 {
-		t.last, t.cut = t.last[:copy(t.last, t.last[extra:])], true
+		t.last = t.last[:copy(t.last, t.last[extra:])]
+		t.truncated = true
 	}
 }
 
 // Text returns the last lines as a part of a message, or "" if there are none.
 func (t *Tail) Text() string {
-	last, cut := bytes.TrimRight(t.last, " \t\r\n"), t.cut
-	for cut && len(last) > 0 && !utf8.RuneStart(last[0]) {
+	last, cut := bytes.TrimRight(t.last, " \t\r\n"), t.truncated
+	for cut && len(last) > 0 && !utf8.RuneStart(last[0]) { // the cut can have split a character
 		last = last[1:]
 	}
 	if len(last) == 0 {

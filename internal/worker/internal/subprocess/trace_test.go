@@ -21,7 +21,7 @@ func TestLongTraceEndsTheChild(t *testing.T) {
 		{"recovered a panic: singular matrix\n" + strings.Repeat("step 7 gp=0.5\n", 3*maxTraced), 0},
 	} {
 		kills := 0
-		r := &Output{limit: 1 << 10, OnLongTrace: func() { kills++ }, send: func(bool, int64, []byte) {}}
+		r := &Output{keepBytes: 1 << 10, OnLongTrace: func() { kills++ }, send: func(bool, int64, []byte) {}}
 		r.add(1, []byte(c.text))
 		if kills != c.kills {
 			t.Errorf("%d kills after %.100q, want %d", kills, c.text, c.kills)

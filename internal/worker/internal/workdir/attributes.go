@@ -9,18 +9,19 @@ import (
 // Attributes are the permissions of the created files, and the order of their modification times,
 // which a bundle stores as ranks.
 
-// addAttributes gives the found files their attributes. A new file with the permissions that follow
+// addAttributes gives the outputs their attributes. A new file with the permissions that follow
 // from the umask of the worker gets no mode, so that it follows the umask of the client instead.
 func (c *collector) addAttributes() {
 	var times []int64
-	for _, o := range c.found {
+	for _, o := range c.outputs {
 		if o.Kind != bundle.Folder {
 			times = append(times, o.stamp.modified)
 		}
 	}
-	order, received := bundle.NewOrder(times), c.unusualModes()
-	for i := range c.found {
-		o := &c.found[i]
+	order := bundle.NewOrder(times)
+	inputModes := c.unusualModes()
+	for i := range c.outputs {
+		o := &c.outputs[i]
 		if o.Kind == bundle.Folder {
 			continue
 		}
@@ -28,7 +29,7 @@ func (c *collector) addAttributes() {
 		mode := bundle.ModeOf(fs.FileMode(o.stamp.mode))
 		// The file keeps its mode if that is unusual, if the input had such a mode, or if the file
 		// replaces a placed one.
-		if mode != c.newMode(o.Kind) || received[mode] || c.placedAt(o.Name) != nil {
+		if mode != c.newMode(o.Kind) || inputModes[mode] || c.placedAt(o.Name) != nil {
 			o.Mode = mode
 		}
 	}
@@ -36,9 +37,9 @@ func (c *collector) addAttributes() {
 
 // newMode returns the permissions that the umask of the worker gives to a new file.
 func (f *Folder) newMode(k bundle.Kind) fs.FileMode {
-	mode := fs.FileMode(f.work.mode).Perm()
+	mode := fs.FileMode(f.work.mode).Perm() // the folder was created with 0o777, minus the umask
 	if k == bundle.File {
-		return mode &^ 0o111
+		return mode &^ 0o111 // not executable
 	}
 	return mode
 }

@@ -42,9 +42,9 @@ func keyOf(m *api.Manifest) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// cache has one file for each value. It trusts a file only if this process has downloaded it or
-// checked its hashes, and only while its stamp (its identity, size, mode and times) stays the same.
-// So a file needs no sync.
+// cache keeps executables and shared bundles on disk, one file for each. It trusts a file only if
+// this process has downloaded it or checked its hashes, and only while its stamp (its identity,
+// size, mode and times) stays the same. So a file needs no sync.
 type cache struct {
 	path string
 	cfg  Config
@@ -60,8 +60,8 @@ type cacheEntry struct {
 	users   int
 	lastUse time.Time
 
-	turn    chan struct{} // contains a token while a user checks or downloads the file; guards trusted
-	trusted stamp
+	fileLock chan struct{} // contains a token while a user checks or downloads the file; guards trusted
+	trusted  stamp
 }
 
 func openCache(path string, cfg Config) (*cache, error) {
@@ -74,9 +74,13 @@ func openCache(path string, cfg Config) (*cache, error) {
 	}
 	c := &cache{path: path, cfg: cfg, entries: map[string]*cacheEntry{}}
 	for _, f := range files {
-		if info, err := f.Info(); err == nil && info.Mode().IsRegular() && !strings.HasSuffix(f.Name(), partialSuffix) {
-			c.add(f.Name(), info.Size()).lastUse = info.ModTime()
-		} else if err := removeAll(unix.AT_FDCWD, filepath.Join(path, f.Name())); err != nil {
+		info, err := f.Info()
+		if err == nil && info.Mode().IsRegular() && !strings.HasSuffix(f.Name(), partialSuffix) {
+			entry := c.add(f.Name(), info.Size())
+			entry.lastUse = info.ModTime()
+			continue
+		}
+		if err := removeAll(unix.AT_FDCWD, filepath.Join(path, f.Name())); err != nil {
 			return nil, err
 		}
 	}
@@ -85,8 +89,9 @@ func openCache(path string, cfg Config) (*cache, error) {
 }
 
 func (c *cache) add(key string, size int64) *cacheEntry {
-	e := &cacheEntry{key: key, size: size, turn: make(chan struct{}, 1)}
-	c.entries[key], c.bytes = e, c.bytes+size
+	e := &cacheEntry{key: key, size: size, fileLock: make(chan struct{}, 1)}
+	c.entries[key] = e
+	c.bytes += size
 	return e
 }
 
@@ -102,11 +107,11 @@ func (c *cache) evict(now time.Time) {
 func (c *cache) evictIf(unwanted func(*cacheEntry) bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	excess := func(e *cacheEntry) bool { return e.users == 0 && unwanted(e) }
-	list := slices.DeleteFunc(slices.Collect(maps.Values(c.entries)), func(e *cacheEntry) bool { return !excess(e) })
+	isEvictable := func(e *cacheEntry) bool { return e.users == 0 && unwanted(e) }
+	list := slices.DeleteFunc(slices.Collect(maps.Values(c.entries)), func(e *cacheEntry) bool { return !isEvictable(e) })
 	slices.SortFunc(list, func(a, b *cacheEntry) int { return a.lastUse.Compare(b.lastUse) })
 	for _, e := range list {
-		if !excess(e) {
+		if !isEvictable(e) { // the removals so far may have been enough
 			continue
 		}
 		if err := removeAll(unix.AT_FDCWD, filepath.Join(c.path, e.key)); err != nil {
@@ -131,7 +136,8 @@ func (c *Cached) Release() {
 	c.cache.mu.Lock()
 	if c.entry != nil {
 		c.entry.users--
-		c.entry.lastUse, c.entry = time.Now(), nil
+		c.entry.lastUse = time.Now()
+		c.entry = nil
 	}
 	c.cache.mu.Unlock()
 	c.cache.evict(time.Now())
@@ -144,30 +150,30 @@ func (d *Dir) Executable(ctx context.Context, m *api.Manifest) (*Cached, error) 
 }
 
 // get returns the file of a value. Concurrent callers share one download.
-func (c *cache) get(ctx context.Context, m *api.Manifest) (*Cached, error) {
-	if m.GetSize() == 0 || m.Size > bundle.MaxSize {
-		err := fmt.Errorf("an attachment has %d bytes", m.GetSize())
-		// The error is permanent.
-		return nil, &TaskError{advice.Add(err, fmt.Sprint("it must have 1 to ", bundle.MaxSize)), true}
+func (c *cache) get(ctx context.Context, manifest *api.Manifest) (*Cached, error) {
+	if manifest.GetSize() == 0 || manifest.Size > bundle.MaxSize {
+		err := fmt.Errorf("an attachment has %d bytes", manifest.GetSize())
+		return nil, permanentError(advice.Add(err, fmt.Sprint("it must have 1 to ", bundle.MaxSize)))
 	}
-	key, size := keyOf(m), int64(m.Size)
+	key, size := keyOf(manifest), int64(manifest.Size)
 	c.mu.Lock()
-	e := c.entries[key]
-	if e == nil {
-		e = c.add(key, size)
+	entry := c.entries[key]
+	if entry == nil {
+		entry = c.add(key, size)
 	}
-	c.bytes, e.size = c.bytes+size-e.size, size // a damaged file can have another size
-	e.users++
+	c.bytes += size - entry.size // a damaged file can have another size
+	entry.size = size
+	entry.users++
 	c.mu.Unlock()
 	c.evict(time.Now())
 
-	file := &Cached{Path: filepath.Join(c.path, key), cache: c, entry: e}
+	file := &Cached{Path: filepath.Join(c.path, key), cache: c, entry: entry}
 	var err error
 	select {
-	case e.turn <- struct{}{}:
-		e.trusted, err = c.ensure(ctx, file.Path, m, e.trusted)
-		file.stamp = e.trusted
-		<-e.turn
+	case entry.fileLock <- struct{}{}:
+		entry.trusted, err = c.ensure(ctx, file.Path, manifest, entry.trusted)
+		file.stamp = entry.trusted
+		<-entry.fileLock
 	case <-ctx.Done():
 		err = ctx.Err()
 	}
@@ -178,11 +184,13 @@ func (c *cache) get(ctx context.Context, m *api.Manifest) (*Cached, error) {
 	return file, nil
 }
 
-// ensure makes the file at path contain a value, and returns its stamp.
+// ensure downloads a value to path, unless the file there has the trusted stamp or the right
+// hashes. It returns the stamp of the file.
 func (c *cache) ensure(ctx context.Context, path string, m *api.Manifest, trusted stamp) (stamp, error) {
 	if s, err := stampAt(unix.AT_FDCWD, path); err == nil {
-		// 0o500 lets the owner read and execute the file.
-		if s == trusted || s.isFile() && s.mode&0o500 == 0o500 && contains(ctx, path, m) {
+		const ownerReadExecute = 0o500
+		isExecutable := s.isFile() && s.mode&ownerReadExecute == ownerReadExecute
+		if s == trusted || (isExecutable && matchesManifest(ctx, path, m)) {
 			return s, nil
 		}
 		if ctx.Err() != nil {
@@ -204,14 +212,14 @@ func (c *cache) ensure(ctx context.Context, path string, m *api.Manifest, truste
 	return stampAt(unix.AT_FDCWD, path)
 }
 
-// contains reports whether a file has the chunks of a manifest.
-func contains(ctx context.Context, path string, m *api.Manifest) bool {
+// matchesManifest reports whether a file has the chunks of a manifest.
+func matchesManifest(ctx context.Context, path string, m *api.Manifest) bool {
 	f, err := os.Open(path)
 	if err != nil {
 		return false
 	}
 	defer f.Close()
-	found, err := transfer.Describe(bufio.NewReaderSize(cancellable{ctx, f}, bufferBytes))
+	found, err := transfer.Describe(bufio.NewReaderSize(contextReader{ctx, f}, bufferBytes))
 	return err == nil && bytes.Equal(found.Hashes, m.Hashes)
 }
 
@@ -222,10 +230,10 @@ func (c *cache) download(ctx context.Context, path string, m *api.Manifest) erro
 	}
 	value := c.cfg.Download(ctx, m)
 	defer value.Close()
-	locked := disk.WaitLock(f, disk.ExclusiveLock)
+	lockErr := disk.WaitLock(f, disk.ExclusiveLock) // for awaitWriters
 	_, err = io.Copy(f, value)
 	// The file gets a slightly earlier time, so that any later write changes its stamp.
-	if err := cmp.Or(err, locked, f.Close(), os.Chtimes(path, time.Time{}, earlier())); err != nil {
+	if err := cmp.Or(err, lockErr, f.Close(), os.Chtimes(path, time.Time{}, backdatedNow())); err != nil {
 		return err
 	}
 	return awaitWriters(path)
@@ -243,13 +251,13 @@ func awaitWriters(path string) error {
 	return disk.WaitLock(f, disk.SharedLock)
 }
 
-// cancellable is a reader that fails when a context has ended.
-type cancellable struct {
+// contextReader is a reader that fails when a context has ended.
+type contextReader struct {
 	ctx context.Context
 	r   io.Reader
 }
 
-func (c cancellable) Read(p []byte) (int, error) {
+func (c contextReader) Read(p []byte) (int, error) {
 	if err := c.ctx.Err(); err != nil {
 		return 0, err
 	}

@@ -34,7 +34,7 @@ func TestOpenLocksAndRemovesWhatACrashHasLeft(t *testing.T) {
 		t.Fatalf("a second Open: %v", err)
 	}
 	r.restart(func() {
-		tree{foldersName + "/1/a/b": "", releasedFoldersName + "/1/a": "", cacheName + "/x" + partialSuffix: "", "cache/mine": "stays"}.write(t, r.cfg.Path)
+		tree{foldersName + "/1/a/b": "", legacyFoldersName + "/1/a": "", cacheName + "/x" + partialSuffix: "", "cache/mine": "stays"}.write(t, r.cfg.Path)
 		must(t, os.Chmod(r.folders+"/1/a", 0))
 	})
 	expectTree(t, r.cfg.Path, tree{foldersName + "/": "", cacheName + "/": "", lockName: "", "cache/mine": "stays"})

@@ -27,8 +27,8 @@ func (f *Folder) Mark() error {
 		f.mark = f.dir.newPath() + markSuffix
 	case vanished(f.mark, nil): // a cleaner has been here, so the mark is written again
 		f.swept = false // shared files can be missing too
-	case f.shared != nil, f.lasting != nil:
-		return nil // it stays as old as the files that remain
+	case f.shared != nil, f.keptTemp != nil:
+		return nil // files of earlier calls remain, and the mark must stay older than these
 	default:
 		return f.dateMark()
 	}
@@ -41,7 +41,7 @@ func (f *Folder) Mark() error {
 // dateMark makes the mark older than all placed files, so that a cleaner of old files removes it
 // first.
 func (f *Folder) dateMark() error {
-	at := earlier().Add(-2 * datedSpan)
+	at := backdatedNow().Add(-2 * datedSpan)
 	return os.Chtimes(f.mark, at, at)
 }
 
@@ -63,9 +63,9 @@ func vanished(path string, id *fileID) bool {
 	return id != nil && s.id != *id
 }
 
-// restore creates the parent of the folders again, and all that is missing above it. The cache
-// restores itself.
-func (d *Dir) restore() error {
+// recreate creates the parent of the folders again, and all that is missing above it. The cache
+// creates its own directory again.
+func (d *Dir) recreate() error {
 	if d.cfg.MakeParent != nil {
 		if err := d.cfg.MakeParent(); err != nil {
 			return err

@@ -18,8 +18,12 @@ import (
 	"farm/internal/work/kinds"
 )
 
-// memoryBytes is the greatest size of a bundle that waits in memory for its upload.
-const memoryBytes = 32 << 10
+// After a call, a collector walks the folder, and lists the outputs: all that differs from what the
+// worker has placed there. It then writes them as one bundle for the report. A small bundle waits
+// for its upload in memory, and others wait on the disk (spool.go, parked.go).
+
+// maxInMemoryBytes is the greatest size of a bundle that waits in memory for its upload.
+const maxInMemoryBytes = 32 << 10
 
 // output is a file or an empty folder that a call has created.
 type output struct {
@@ -44,34 +48,34 @@ type Collection struct {
 
 // Collect adds the files that the call has created or changed to its report. The folder is free
 // afterwards. The report must then reach agent.Agent.Finish, or the caller must call its Release.
-func (f *Folder) Collect(ctx context.Context, r *attempts.Report, how Collection) error {
-	c := collector{Folder: f, ctx: ctx, ended: how.Ended, skipsSpecial: how.SkipsSpecial, index: bundle.Index{Small: !how.Large}}
+func (f *Folder) Collect(ctx context.Context, report *attempts.Report, options Collection) error {
+	c := collector{Folder: f, ctx: ctx, callEnded: options.Ended, skipsSpecial: options.SkipsSpecial, index: bundle.Index{Small: !options.Large}}
 	if err := c.list(); err != nil {
 		return err
 	}
-	if c.skippedLink != "" && r.Outcome.Notice == "" {
-		r.Outcome.Notice = fmt.Sprintf("the created files lack %.200q, because farm keeps no symbolic links", c.skippedLink)
+	if c.skippedLink != "" && report.Outcome.Notice == "" {
+		report.Outcome.Notice = fmt.Sprintf("the created files lack %.200q, because farm keeps no symbolic links", c.skippedLink)
 	}
-	if len(c.found) == 0 {
+	if len(c.outputs) == 0 {
 		return nil
 	}
-	if size := uint64(c.index.Size()); how.Room > 0 && size > how.Room {
-		return taskErrorf("%s", kinds.NoRoomForFiles(size, how.Room))
+	if size := uint64(c.index.Size()); options.Room > 0 && size > options.Room {
+		return taskErrorf("%s", kinds.NoRoomForFiles(size, options.Room))
 	}
-	if how.Named {
-		r.Outcome.FileNames, r.FileEntries = bundle.HashOfNames(c.index.Entries()), c.index.Entries()
+	if options.Named {
+		report.Outcome.FileNames, report.FileEntries = bundle.HashOfNames(c.index.Entries()), c.index.Entries()
 	}
-	if how.Parked {
-		return c.park(r)
+	if options.Parked {
+		return c.park(report)
 	}
-	if c.index.Size() > memoryBytes {
-		return c.spool(r)
+	if c.index.Size() > maxInMemoryBytes {
+		return c.spoolBundle(report)
 	}
 	b := bytes.NewBuffer(make([]byte, 0, c.index.Size()))
 	if err := c.write(b); err != nil {
 		return err
 	}
-	r.Files = io.NewSectionReader(bytes.NewReader(b.Bytes()), 0, c.index.Size())
+	report.Files = io.NewSectionReader(bytes.NewReader(b.Bytes()), 0, c.index.Size())
 	return nil
 }
 
@@ -94,33 +98,34 @@ func (f *Folder) HasCreated(ctx context.Context) bool {
 	return files.Count > 0
 }
 
+// collector finds the outputs in a folder, and writes their bundle.
 type collector struct {
 	*Folder
-	ctx     context.Context
-	counted *Created // if set, list only counts the files, and skips entries that Collect refuses
-	ended   bool     // as in Collection
-	found   []output
-	index   bundle.Index
+	ctx       context.Context
+	counted   *Created // if set, list only counts the files, and skips entries that Collect refuses
+	callEnded bool     // as in Collection
+	outputs   []output
+	index     bundle.Index
 
 	skipsSpecial bool   // as in Collection
 	skippedLink  string // the name of one link
 }
 
-// list fills found and index.
+// list fills outputs and index.
 func (c *collector) list() error {
-	top, err := enterOwn(c.path, c.work, toRead)
+	top, err := enterTop(c.path, c.work, permToRead)
 	if err != nil {
 		return err
 	}
 	defer top.close()
-	if _, err := c.find(top, ""); err != nil {
+	if _, err := c.walk(top, ""); err != nil {
 		return err
 	}
-	slices.SortFunc(c.found, func(a, b output) int { return bundle.Compare(a.Name, b.Name) })
-	if c.attributes {
+	slices.SortFunc(c.outputs, func(a, b output) int { return bundle.Compare(a.Name, b.Name) })
+	if c.keepsAttributes {
 		c.addAttributes()
 	}
-	for _, o := range c.found {
+	for _, o := range c.outputs {
 		if err := c.index.Add(o.Entry); err != nil {
 			return taskErrorf("cannot keep the created files: %w", err)
 		}
@@ -128,12 +133,13 @@ func (c *collector) list() error {
 	return nil
 }
 
-// find lists the outputs in a folder, whose name with a slash is prefix.
-func (c *collector) find(folder openFolder, prefix string) (empty bool, err error) {
+// walk records the outputs below a folder, and reports whether the folder is empty. prefix is the
+// name of the folder in the bundle, with a final slash.
+func (c *collector) walk(folder openFolder, prefix string) (empty bool, err error) {
 	empty = true
 	err = folder.each(func(base string) error {
 		empty = false
-		if len(c.found) > bundle.MaxFiles {
+		if len(c.outputs) > bundle.MaxFiles {
 			return advisedError(fmt.Errorf("cannot keep the created files: there are more than %d", bundle.MaxFiles), "keep such data in a granted folder")
 		}
 		if err := c.ctx.Err(); err != nil {
@@ -148,56 +154,68 @@ func (c *collector) find(folder openFolder, prefix string) (empty bool, err erro
 	return empty, err
 }
 
+// examine records one entry of a folder if it is an output. base is its name in that folder, and
+// name is its path in the bundle.
 func (c *collector) examine(folder openFolder, base, name string) error {
 	if err := bundle.CheckName(name); err != nil {
 		return taskErrorf("cannot keep the created files: %w", err)
 	}
-	s, err := stampAt(folder.fd, base)
+	current, err := stampAt(folder.fd, base)
 	// The call may have made the file unreadable for its owner.
-	if err == nil && s.isFile() && s.mode&0o400 == 0 {
-		if err = chmodAt(folder.fd, base, s.mode&0o777|0o400); err == nil {
-			s, err = stampAt(folder.fd, base)
+	if err == nil && current.isFile() && current.mode&0o400 == 0 {
+		if err = chmodAt(folder.fd, base, current.mode&0o777|0o400); err == nil {
+			current, err = stampAt(folder.fd, base)
 		}
 	}
-	switch p := c.placedAt(name); { // what the worker has placed under this name, or nil
+	switch placed := c.placedAt(name); { // what the worker has placed under this name, or nil
 	case err != nil:
 		return err
-	case s.isFolder():
-		child, err := enter(folder.fd, base, toRead)
+	case current.isFolder():
+		child, err := enterFolder(folder.fd, base, permToRead)
 		if err != nil {
 			return changedWhileRead(name, err)
 		}
 		defer child.close()
-		empty, err := c.find(child, name+"/")
+		empty, err := c.walk(child, name+"/")
 		// An empty folder is an output if the call has created it.
-		if err == nil && empty && c.counted == nil && (p == nil || p.Kind != bundle.Folder) {
-			c.found = append(c.found, output{Entry: bundle.Entry{Name: name, Kind: bundle.Folder}})
+		if err == nil && empty && c.counted == nil && (placed == nil || placed.Kind != bundle.Folder) {
+			c.outputs = append(c.outputs, output{Entry: bundle.Entry{Name: name, Kind: bundle.Folder}})
 		}
 		return err
-	case s.isFile():
-		e := bundle.Entry{Name: name, Kind: bundle.KindOf(fs.FileMode(s.mode)), Size: s.size}
-		// The file counts as created unless it is still the one that the worker has placed.
-		if p == nil || p.Kind != e.Kind || p.Size != e.Size || c.attributes && s.mode != p.stamp.mode ||
-			s.id != p.stamp.id || s.modified != p.stamp.modified || !c.hasContent(folder.fd, base, s, p) {
-			c.add(output{e, s})
+	case current.isFile():
+		if !c.isAsPlaced(folder.fd, base, current, placed) {
+			entry := bundle.Entry{Name: name, Kind: bundle.KindOf(fs.FileMode(current.mode)), Size: current.size}
+			c.add(output{Entry: entry, stamp: current})
 		}
 		return nil
 	case c.links[name] != "": // the link to a granted folder
 		return nil
 	case c.skipsSpecial:
-		if s.fileType()&fs.ModeSymlink != 0 {
+		if current.fileType()&fs.ModeSymlink != 0 {
 			c.skippedLink = cmp.Or(c.skippedLink, name)
 		}
 		return nil
 	}
-	return advisedError(fmt.Errorf("cannot keep %q, because it is %s", name, bundle.Describe(s.fileType())),
+	return advisedError(fmt.Errorf("cannot keep %q, because it is %s", name, bundle.Describe(current.fileType())),
 		"create only regular files and folders, and put other things into $TMPDIR")
+}
+
+// isAsPlaced reports whether a regular file is still the one that the worker has placed under its
+// name. placed is nil if the worker has placed none.
+func (c *collector) isAsPlaced(dir int, base string, current stamp, placed *placedFile) bool {
+	if placed == nil || placed.Kind != bundle.KindOf(fs.FileMode(current.mode)) || placed.Size != current.size {
+		return false
+	}
+	if c.keepsAttributes && current.mode != placed.stamp.mode {
+		return false
+	}
+	return current.id == placed.stamp.id && current.modified == placed.stamp.modified && c.hasContent(dir, base, current, placed)
 }
 
 // add records a file.
 func (c *collector) add(o output) {
 	if c.counted == nil {
-		c.found = append(c.found, o)
+		c.outputs = append(c.outputs, o)
 		return
 	}
 	c.counted.Count++
@@ -207,24 +225,25 @@ func (c *collector) add(o output) {
 // changedWhileRead returns the error of the task for a file that is not as it was listed. It keeps
 // an err that no change of the folder explains, such as one of the disk.
 func changedWhileRead(name string, err error) error {
-	if errno, ok := errors.AsType[unix.Errno](err); ok && !slices.Contains([]unix.Errno{unix.ENOENT, unix.ENOTDIR, unix.ELOOP, unix.EACCES, unix.ENXIO}, errno) {
+	causedByChange := []unix.Errno{unix.ENOENT, unix.ENOTDIR, unix.ELOOP, unix.EACCES, unix.ENXIO}
+	if errno, ok := errors.AsType[unix.Errno](err); ok && !slices.Contains(causedByChange, errno) {
 		return err
 	}
 	return advisedError(fmt.Errorf("%q changed while farm read it", name), "finish all writing before the call returns or saves a checkpoint")
 }
 
-// write writes the bundle. Each file must still be as find has seen it.
+// write writes the bundle. Each file must still be as walk has seen it.
 func (c *collector) write(w io.Writer) error {
 	root, err := c.openRoot()
 	if err != nil {
 		return err
 	}
 	defer root.Close()
-	_, err = c.index.Write(w, func(i int, w io.Writer) error { return c.copy(root, c.found[i], w) })
+	_, err = c.index.Write(w, func(i int, w io.Writer) error { return c.copyFile(root, c.outputs[i], w) })
 	return err
 }
 
-func (c *collector) copy(root *os.Root, o output, w io.Writer) error {
+func (c *collector) copyFile(root *os.Root, o output, w io.Writer) error {
 	file, err := root.OpenFile(o.Name, os.O_RDONLY|unix.O_NONBLOCK|unix.O_NOCTTY, 0)
 	if err != nil {
 		return changedWhileRead(o.Name, err)
@@ -233,7 +252,7 @@ func (c *collector) copy(root *os.Root, o output, w io.Writer) error {
 	if s, err := stampOfOpen(int(file.Fd())); err != nil || s != o.stamp {
 		return changedWhileRead(o.Name, err)
 	}
-	n, err := io.Copy(w, io.LimitReader(cancellable{c.ctx, file}, o.Size))
+	n, err := io.Copy(w, io.LimitReader(contextReader{c.ctx, file}, o.Size))
 	if err != nil {
 		return err
 	}

@@ -42,8 +42,8 @@ func (d *Dir) OnFull(freeIdle func()) { d.freeIdle = freeIdle }
 // has, or nil. A step that fails must keep no other folder.
 //
 // If the disk is full, WithSpace removes all that no call uses, and repeats the step while no other
-// step runs. So two large inputs never take each other for the cause. If the disk is full again,
-// the error is a *DiskFullError.
+// step runs. So two large inputs that fit one at a time do not make each other fail. If the disk is
+// full again, the error is a *DiskFullError.
 func (d *Dir) WithSpace(ctx context.Context, own *Folder, step func() error) error {
 	if err := d.writers.Acquire(ctx, 1); err != nil {
 		return err
@@ -60,16 +60,16 @@ func (d *Dir) WithSpace(ctx context.Context, own *Folder, step func() error) err
 	if d.freeIdle != nil {
 		d.freeIdle()
 	}
-	crowded := d.crowded(own)
+	crowded := d.othersHoldSpace(own)
 	d.removeUnused()
 	if err = d.tryStep(step); isDiskFull(err) {
-		return &DiskFullError{err, crowded}
+		return &DiskFullError{Err: err, Crowded: crowded}
 	}
 	return err
 }
 
 func (d *Dir) tryStep(step func() error) error {
-	if err := d.probe(); err != nil {
+	if err := d.checkDiskFull(); err != nil {
 		return err
 	}
 	return step()
@@ -78,14 +78,14 @@ func (d *Dir) tryStep(step func() error) error {
 // CheckSpace returns a *DiskFullError if the disk is full. The files of the call can then lack
 // their ends.
 func (f *Folder) CheckSpace() error {
-	if err := f.dir.probe(); err != nil {
-		return &DiskFullError{err, f.dir.crowded(f)}
+	if err := f.dir.checkDiskFull(); err != nil {
+		return &DiskFullError{Err: err, Crowded: f.dir.othersHoldSpace(f)}
 	}
 	return nil
 }
 
-// probe returns an error only if the disk is full.
-func (d *Dir) probe() error {
+// checkDiskFull returns an error only if the disk is full.
+func (d *Dir) checkDiskFull() error {
 	if disk, err := d.space(d.folders); err == nil && disk.free < probeBelow {
 		if err := d.writeProbe(d.newPath()); isDiskFull(err) {
 			return err
@@ -98,9 +98,9 @@ func writeProbe(path string) error {
 	return cmp.Or(os.WriteFile(path, make([]byte, probeBytes), 0o600), os.Remove(path))
 }
 
-// crowded reports whether a folder other than own is in use, or a bundle waits on the disk for its
-// upload.
-func (d *Dir) crowded(own *Folder) bool {
+// othersHoldSpace reports whether a folder other than own is in use, or a bundle waits on the disk
+// for its upload.
+func (d *Dir) othersHoldSpace(own *Folder) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for f := range d.taken {

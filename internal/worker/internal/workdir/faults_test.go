@@ -83,7 +83,7 @@ func TestFullDiskPassesOnlyWhileOthersHoldSpace(t *testing.T) {
 	expect(nil, false)
 
 	f = r.prepared(Contents{})
-	tree{"large": strings.Repeat("x", 2*memoryBytes)}.write(t, f.Path())
+	tree{"large": strings.Repeat("x", 2*maxInMemoryBytes)}.write(t, f.Path())
 	var report attempts.Report
 	must(t, f.Collect(t.Context(), &report, Collection{}))
 	f.Remove()

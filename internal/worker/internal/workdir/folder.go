@@ -24,30 +24,35 @@ const tempSuffix = ".t"
 // because some file systems never shrink one.
 const bloatedBytes = 64 << 10
 
-// Folder is the private folder of one call at a time. It is not safe for concurrent use.
+// Folder is the private folder of one call at a time. It consists of two directories: the working
+// directory (Path), and one for temporary files (Temp). The worker places files there before a
+// call, and afterwards sweeps away all but the unchanged shared files.
+//
+// A Folder is not safe for concurrent use.
 type Folder struct {
-	dir        *Dir
-	path       string
-	mark       string // empty file whose loss reveals a cleaner; empty before Mark
-	work, temp stamp  // identity and mode of the two directories when they were new
-	swept      bool   // no process has had the folder since the last sweep
-	bloated    bool   // a directory has exceeded bloatedBytes, so the folder is not reused
-	lasting    *watch // state of CheckUse; nil unless KeepTemp applies
-	emptied    bool   // EmptyTemp applies
-	home       home
-	idleSince  time.Time
-	idleStamps [4]stamp // of its directories when it became idle
+	dir         *Dir
+	path        string
+	mark        string // empty file whose loss reveals a cleaner; empty before Mark
+	work, temp  stamp  // identity and mode of the two directories when they were new
+	swept       bool   // no process has had the folder since the last sweep
+	bloated     bool   // a directory has exceeded bloatedBytes, so the folder is not reused
+	keptTemp    *watch // state of CheckUse; nil unless KeepTemp applies
+	emptiesTemp bool   // EmptyTemp applies
+	home        home
+	idleSince   time.Time
+	idleStamps  [4]stamp // of its directories when it became idle
 
-	sharedKey     string // identifies the files that it keeps between calls; empty if none
-	sharedEntries []bundle.Entry
-	shared, input map[string]*placed // by name, also for the folders of files
-	links         map[string]string
-	attributes    bool // as in Contents
-	sweeps        int  // number of the last sweep
+	sharedKey       string // identifies the files that it keeps between calls; empty if none
+	sharedEntries   []bundle.Entry
+	shared, input   map[string]*placedFile // what stays between calls, and what belongs to one call; by name, with parent folders
+	links           map[string]string      // as in Contents
+	keepsAttributes bool                   // as in Contents
+	lastSweep       int                    // counts the sweeps
 
-	newest      int64 // the greatest change time of the placed files
-	newestLarge int64 // the same for files of at least awaitedBytes
-	clock       int64 // a time of the file system before the call began
+	// These times tell hasContent whether a stamp proves that a file is unchanged.
+	newestChange      int64 // the greatest change time of the placed files
+	newestLargeChange int64 // the same for files of at least largeFileBytes
+	clockBeforeCall   int64 // a time of the file system before the call began
 }
 
 // Take returns a folder for the caller alone, if possible one that already has these files of
@@ -73,7 +78,7 @@ func (d *Dir) idleOrNew(key string) (*Folder, error) {
 	f := &Folder{dir: d, path: d.newPath(), swept: true}
 	err := f.create()
 	if errors.Is(err, fs.ErrNotExist) { // somebody has cleaned up the disk
-		if err = d.restore(); err == nil {
+		if err = d.recreate(); err == nil {
 			err = f.create()
 		}
 	}
@@ -105,8 +110,9 @@ func (f *Folder) stamps() (stamps [4]stamp) {
 	return stamps
 }
 
+// newPath returns an unused path beside the folders.
 func (d *Dir) newPath() string {
-	return filepath.Join(d.folders, strconv.FormatInt(d.names.Add(1), 36))
+	return filepath.Join(d.folders, strconv.FormatInt(d.lastName.Add(1), 36))
 }
 
 func (f *Folder) create() (err error) {
@@ -132,16 +138,17 @@ func (f *Folder) Temp() string { return f.path + tempSuffix }
 
 // KeepTemp makes Prepare and Clean leave the temporary folder as it is, until Release. The caller
 // must then also call CheckUse between calls.
-func (f *Folder) KeepTemp() { f.lasting = &watch{Folder: f, checked: time.Now()} }
+func (f *Folder) KeepTemp() { f.keptTemp = &watch{Folder: f, checked: time.Now()} }
 
 // EmptyTemp makes Prepare and Clean empty the temporary folder in spite of KeepTemp, until Release.
-func (f *Folder) EmptyTemp() { f.emptied = true }
+func (f *Folder) EmptyTemp() { f.emptiesTemp = true }
 
 var errReplaced = &TaskError{Err: errors.New("the task has removed or replaced its folder")}
 
-// enterOwn opens one of the two directories of a folder.
-func enterOwn(path string, created stamp, needed uint32) (openFolder, error) {
-	top, err := enter(unix.AT_FDCWD, path, needed)
+// enterTop opens one of the two directories of a folder. It returns errReplaced unless that is
+// still the directory with the stamp from its creation.
+func enterTop(path string, created stamp, needed uint32) (openFolder, error) {
+	top, err := enterFolder(unix.AT_FDCWD, path, needed)
 	switch {
 	case errors.Is(err, unix.ENOENT), errors.Is(err, unix.ENOTDIR), errors.Is(err, unix.ELOOP):
 		return top, errReplaced
@@ -169,50 +176,54 @@ func (f *Folder) openRoot() (*os.Root, error) {
 func (f *Folder) Clean() error {
 	defer f.dir.forgetUse(f)
 	f.input, f.links = nil, nil
-	f.sweeps++
-	if f.lasting != nil && !f.emptied {
-		return f.sweepOwn(f.Path(), f.work, f.shared)
+	f.lastSweep++
+	if f.keptTemp != nil && !f.emptiesTemp {
+		return f.sweepTop(f.Path(), f.work, f.shared)
 	}
-	return cmp.Or(f.sweepOwn(f.Path(), f.work, f.shared), f.sweepOwn(f.Temp(), f.temp, f.reusableInTemp()))
+	return cmp.Or(f.sweepTop(f.Path(), f.work, f.shared), f.sweepTop(f.Temp(), f.temp, f.reusableInTemp()))
 }
 
-func (f *Folder) sweepOwn(path string, created stamp, keep map[string]*placed) error {
-	top, err := enterOwn(path, created, toChange)
+// sweepTop sweeps one of the two directories of the folder.
+func (f *Folder) sweepTop(path string, created stamp, keep map[string]*placedFile) error {
+	top, err := enterTop(path, created, permToChange)
 	if err != nil {
 		return err
 	}
 	defer top.close()
 	// A directory with shared files may be large for a good reason, so it does not count as
 	// bloated.
-	f.bloated = f.bloated || (keep == nil || created == f.temp) && top.size > bloatedBytes
+	hasSharedFiles := keep != nil && created != f.temp
+	if !hasSharedFiles && top.size > bloatedBytes {
+		f.bloated = true
+	}
 	return f.sweep(top, "", keep)
 }
 
-// sweep removes everything from a folder but the unchanged files of keep, and marks those as
-// present. prefix is the folder's name with a slash.
-func (f *Folder) sweep(folder openFolder, prefix string, keep map[string]*placed) error {
+// sweep removes everything from a folder but the unchanged files of keep, and records that
+// this sweep has seen those. prefix is the folder's name with a slash.
+func (f *Folder) sweep(folder openFolder, prefix string, keep map[string]*placedFile) error {
 	if err := folder.reset(f.work); err != nil {
 		return err
 	}
 	return folder.each(func(name string) error {
-		p := keep[prefix+name]
-		if p == nil {
+		placed := keep[prefix+name]
+		if placed == nil {
 			return removeAll(folder.fd, name)
 		}
-		s, err := stampAt(folder.fd, name)
+		current, err := stampAt(folder.fd, name)
 		switch {
 		case err != nil:
 			return err
-		case p.Kind == bundle.Folder && s.isFolder() && s.id.device == f.work.id.device:
-			child, err := enter(folder.fd, name, toChange)
+		case placed.Kind == bundle.Folder && current.isFolder() && current.id.device == f.work.id.device:
+			child, err := enterFolder(folder.fd, name, permToChange)
 			if err != nil {
 				return err
 			}
 			defer child.close()
-			p.present = f.sweeps
+			placed.seenInSweep = f.lastSweep
 			return f.sweep(child, prefix+name+"/", keep)
-		case p.Kind != bundle.Folder && s == p.stamp && f.hasContent(folder.fd, name, s, p):
-			p.present = f.sweeps
+		case placed.Kind != bundle.Folder && current == placed.stamp && f.hasContent(folder.fd, name, current, placed):
+			placed.seenInSweep = f.lastSweep
 			return nil
 		}
 		return removeAll(folder.fd, name)
@@ -223,7 +234,8 @@ func (f *Folder) sweep(folder openFolder, prefix string, keep map[string]*placed
 // call no longer exist afterwards. The directories wait for another call under a new name, which is
 // much faster than removing and creating them.
 func (f *Folder) Release() {
-	f.lasting, f.emptied = nil, false
+	f.keptTemp = nil
+	f.emptiesTemp = false
 	if f.Clean() != nil || f.bloated {
 		f.Remove()
 		return
@@ -237,13 +249,15 @@ func (f *Folder) Release() {
 		return
 	}
 	now := time.Now()
-	f.swept, f.idleSince, f.idleStamps = true, now, f.stamps()
+	f.swept = true
+	f.idleSince = now
+	f.idleStamps = f.stamps()
 	d.mu.Lock()
 	d.idle = append(d.idle, f)
 	delete(d.taken, f)
-	crowded := f.sharedKey != "" && len(d.idle) > d.cfg.Slots
+	mayExceedSlots := f.sharedKey != "" && len(d.idle) > d.cfg.Slots
 	d.mu.Unlock()
-	if crowded {
+	if mayExceedSlots {
 		d.expire(now)
 	}
 }

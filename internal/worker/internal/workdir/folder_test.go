@@ -128,9 +128,9 @@ func TestContentDecidesIfTimesProveNothing(t *testing.T) {
 		// The stamp stays the same, as within one tick of a coarse clock, or on tmpfs.
 		s, err := stampAt(unix.AT_FDCWD, f.Path()+"/a")
 		must(t, err)
-		f.shared["a"].stamp, f.clock, r.volatile = s, s.changed, volatile
+		f.shared["a"].stamp, f.clockBeforeCall, r.volatile = s, s.changed, volatile
 		if volatile {
-			f.clock++
+			f.clockBeforeCall++
 		}
 		must(t, f.Prepare(t.Context(), c))
 		expectTree(t, f.Path(), tree{"a": "one"})
@@ -375,7 +375,7 @@ func TestKeptTemporaryFilesCountUntilRelease(t *testing.T) {
 	f.KeepTemp()
 	tree{"a": incompressible(2 << 20)}.write(t, f.Temp())
 	must(t, f.Prepare(t.Context(), Contents{}))
-	f.lasting.checked = time.Time{}
+	f.keptTemp.checked = time.Time{}
 	expectTaskError(t, f.CheckUse(nil), false, "more than 1 MiB")
 	f.Release()
 	expectTree(t, r.prepared(Contents{}).Temp(), tree{})

@@ -24,9 +24,9 @@ const (
 
 // home is the folder for HOME. It lies in the temporary folder.
 type home struct {
-	path    string
-	empty   stamp          // as it was created
-	counted map[stamp]bool // its files at the last count
+	path       string
+	emptyStamp stamp          // as it was created
+	counted    map[stamp]bool // its files at the last count
 }
 
 // Scratch returns the path for TMPDIR, which never contains HOME.
@@ -44,38 +44,40 @@ func (f *Folder) MakeHome() (path string, err error) {
 	if err := cmp.Or(os.MkdirAll(f.home.path, 0o777), os.MkdirAll(f.Scratch(), 0o777)); err != nil {
 		return "", err
 	}
-	if err := os.Chtimes(f.home.path, time.Time{}, earlier()); err != nil {
+	if err := os.Chtimes(f.home.path, time.Time{}, backdatedNow()); err != nil { // so any new entry changes the stamp
 		return "", err
 	}
-	f.home.empty, err = stampAt(unix.AT_FDCWD, f.home.path)
+	f.home.emptyStamp, err = stampAt(unix.AT_FDCWD, f.home.path)
 	return f.home.path, err
 }
 
 // reusableInTemp returns the folders of MakeHome that a sweep only empties. Creating them again
 // would take a twentieth of the time of a short command.
-func (f *Folder) reusableInTemp() map[string]*placed {
+func (f *Folder) reusableInTemp() map[string]*placedFile {
 	if f.home.path == "" {
 		return nil
 	}
-	keep := map[string]*placed{}
+	keep := map[string]*placedFile{}
 	for _, name := range []string{homeName, scratchName} {
 		if s, err := stampAt(unix.AT_FDCWD, f.Temp()+"/"+name); err == nil && s.size <= bloatedBytes {
-			keep[name] = &placed{Entry: bundle.Entry{Name: name, Kind: bundle.Folder}}
+			keep[name] = &placedFile{Entry: bundle.Entry{Name: name, Kind: bundle.Folder}}
 		}
 	}
 	return keep
 }
 
 // CountHome adds the files below the folder of MakeHome that it has not counted before, except for
-// caches and settings. One of them becomes the example, because no flag would keep it.
+// caches and settings. One of them replaces the example, because the user has no flag that would
+// keep a file in HOME.
 func (f *Folder) CountHome(ctx context.Context, files *Created) {
 	h := &f.home
-	if now, err := stampAt(unix.AT_FDCWD, h.path); err != nil || now == h.empty {
+	if now, err := stampAt(unix.AT_FDCWD, h.path); err != nil || now == h.emptyStamp {
 		return
 	}
 	before := h.counted
 	h.counted = map[stamp]bool{}
-	_ = walkHome(ctx, unix.AT_FDCWD, h.path, bundle.InHome, 0, func(name string, s stamp) { // a folder that cannot be read has no known files
+	// A folder that cannot be read has no known files.
+	_ = walkHome(ctx, unix.AT_FDCWD, h.path, bundle.InHome, 0, func(name string, s stamp) {
 		h.counted[s] = true
 		if !before[s] {
 			files.Count++
@@ -86,15 +88,15 @@ func (f *Folder) CountHome(ctx context.Context, files *Created) {
 
 // walkHome visits the regular files below a folder, whose name with a slash is prefix.
 func walkHome(ctx context.Context, dir int, base, prefix string, depth int, visit func(name string, s stamp)) error {
-	folder, err := enter(dir, base, toRead)
+	folder, err := enterFolder(dir, base, permToRead)
 	if err != nil {
 		return err
 	}
 	defer folder.close()
 	return folder.each(func(base string) error {
 		switch s, err := stampAt(folder.fd, base); {
-		// Unreadable entries and the caches of tools do not count.
 		case err != nil, depth == 0 && protocol.IsCache(base):
+			return ctx.Err() // unreadable entries and the caches of tools do not count
 		case s.isFile():
 			visit(prefix+base, s)
 		case s.isFolder() && depth < MaxDepth:

@@ -21,7 +21,7 @@ func TestEachCallGetsAnEmptyHome(t *testing.T) {
 		},
 		func(f *Folder, path string) { // a stranger writes while the folder is idle
 			name := path[len(f.Temp()):]
-			must(t, os.Chtimes(path, earlier(), earlier()))
+			must(t, os.Chtimes(path, backdatedNow(), backdatedNow()))
 			f.Release()
 			must(t, os.WriteFile(f.Temp()+name+"/late", nil, 0o600))
 		},

@@ -38,24 +38,25 @@ func sharedKeyOf(shared *api.Manifest, common []mapjob.Files) string {
 
 // placeInherited places the files that only this call gets.
 func (f *Folder) placeInherited(ctx context.Context, root *os.Root, list []mapjob.Files) error {
-	return f.dir.eachBundle(ctx, list, false, func(origin *mapjob.Files, r *bundle.Reader) error {
-		return f.unpack(root, r, f.input, earlier(), origin)
+	const throughCache = false // no other call needs these bundles
+	return f.dir.eachBundle(ctx, list, throughCache, func(origin *mapjob.Files, r *bundle.Reader) error {
+		return f.unpack(root, r, f.input, backdatedNow(), origin)
 	})
 }
 
 // placeCommon places the files that all inputs of a stage get. In a used folder it places only the
 // missing ones. An empty list of missing files means that the folder is new, and gets all.
-func (f *Folder) placeCommon(ctx context.Context, root *os.Root, list []mapjob.Files, missing []*placed) error {
+func (f *Folder) placeCommon(ctx context.Context, root *os.Root, list []mapjob.Files, missing []*placedFile) error {
 	throughCache := len(list) <= maxCachedBundles
 	if len(missing) == 0 {
 		if f.shared == nil {
-			f.shared = map[string]*placed{}
+			f.shared = map[string]*placedFile{}
 		}
 		return f.dir.eachBundle(ctx, list, throughCache, func(origin *mapjob.Files, r *bundle.Reader) error {
-			return f.unpack(root, r, f.shared, earlier(), origin)
+			return f.unpack(root, r, f.shared, backdatedNow(), origin)
 		})
 	}
-	var damaged []mapjob.Files
+	var damaged []mapjob.Files // the bundles that have a missing file
 	isDamaged := map[*mapjob.Files]bool{}
 	for _, p := range missing {
 		if p.Kind == bundle.Folder {
@@ -63,13 +64,14 @@ func (f *Folder) placeCommon(ctx context.Context, root *os.Root, list []mapjob.F
 				return err
 			}
 		} else if !isDamaged[p.origin] {
-			damaged, isDamaged[p.origin] = append(damaged, *p.origin), true
+			damaged = append(damaged, *p.origin)
+			isDamaged[p.origin] = true
 		}
 	}
 	return f.dir.eachBundle(ctx, damaged, throughCache, func(_ *mapjob.Files, r *bundle.Reader) error {
 		return r.Each(func(e bundle.Entry, content io.Reader) error {
 			// The file is missing if the last sweep has not found it in its place.
-			if p := f.shared[e.Name]; p.present != f.sweeps {
+			if p := f.shared[e.Name]; p.seenInSweep != f.lastSweep {
 				return f.place(root, p, content)
 			}
 			return nil
@@ -85,13 +87,13 @@ func (d *Dir) eachBundle(ctx context.Context, list []mapjob.Files, throughCache 
 	read := func(files *mapjob.Files, content io.Reader) error {
 		r, err := bundle.NewReader(content)
 		if err != nil {
-			return fmt.Errorf("the files of %s: %w", describe(files), err)
+			return fmt.Errorf("the files of %s: %w", describeOrigin(files), err)
 		}
 		return visit(files, r)
 	}
 	if throughCache {
 		for i := range list {
-			err := d.readCached(ctx, list[i].Bundle, func(file *os.File) error { return read(&list[i], cancellable{ctx, file}) })
+			err := d.readCached(ctx, list[i].Bundle, func(file *os.File) error { return read(&list[i], contextReader{ctx, file}) })
 			if err != nil {
 				return err
 			}
@@ -113,9 +115,9 @@ func (d *Dir) eachBundle(ctx context.Context, list []mapjob.Files, throughCache 
 	return nil
 }
 
-// rivalOf returns the placed file or folder that is in the way of an entry, or nil. Two folders of
-// the same name do not clash.
-func (f *Folder) rivalOf(e bundle.Entry) *placed {
+// clashingEntry returns the placed file or folder that is in the way of an entry, or nil. Two
+// folders of the same name do not clash.
+func (f *Folder) clashingEntry(e bundle.Entry) *placedFile {
 	for parent := range bundle.Parents(e.Name) {
 		if p := f.placedAt(parent); p != nil && p.Kind != bundle.Folder {
 			return p
@@ -127,28 +129,28 @@ func (f *Folder) rivalOf(e bundle.Entry) *placed {
 	return nil
 }
 
-// settleClash returns the error for an entry whose place is already taken. It returns nil if the
+// clashError returns the error for an entry whose place is already taken. It returns nil if the
 // stage has attached a file that an earlier job has produced with the same content, such as a
 // script whose mode that job has set.
-func settleClash(rival *placed, e bundle.Entry, origin *mapjob.Files, content io.Reader) error {
-	if origin != nil && rival.origin != nil {
-		err := fmt.Errorf("both %s and %s have created %.200q", describe(rival.origin), describe(origin), rival.Name)
-		return &TaskError{advice.Add(err, "let each run choose its own name, for example with {/.}, or write the file into $TMPDIR if no later stage needs it"), true}
+func clashError(existing *placedFile, e bundle.Entry, origin *mapjob.Files, content io.Reader) error {
+	if origin != nil && existing.origin != nil {
+		err := fmt.Errorf("both %s and %s have created %.200q", describeOrigin(existing.origin), describeOrigin(origin), existing.Name)
+		return permanentError(advice.Add(err, "let each run choose its own name, for example with {/.}, or write the file into $TMPDIR if no later stage needs it"))
 	}
-	areFiles := rival.Kind != bundle.Folder && e.Kind != bundle.Folder
-	if areFiles && rival.Name == e.Name && rival.Size == e.Size {
+	areFiles := existing.Kind != bundle.Folder && e.Kind != bundle.Folder
+	if areFiles && existing.Name == e.Name && existing.Size == e.Size {
 		sum := newSum()
-		if _, err := io.Copy(sum, content); err != nil || sum.Sum64() == rival.sum {
+		if _, err := io.Copy(sum, content); err != nil || sum.Sum64() == existing.sum {
 			return err
 		}
 	}
 	if origin == nil {
-		origin = rival.origin
+		origin = existing.origin
 	}
-	err := fmt.Errorf("%s has created %.200q, and this stage has sent another file of that name", describe(origin), rival.Name)
-	return &TaskError{advice.Add(err, "rename one, or move your own copy away if the stage should get the created one"), true}
+	err := fmt.Errorf("%s has created %.200q, and this stage has sent another file of that name", describeOrigin(origin), existing.Name)
+	return permanentError(advice.Add(err, "rename one, or move your own copy away if the stage should get the created one"))
 }
 
-func describe(files *mapjob.Files) string {
+func describeOrigin(files *mapjob.Files) string {
 	return fmt.Sprintf("input %d of job %s", files.Position, files.Job)
 }

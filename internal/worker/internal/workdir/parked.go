@@ -24,18 +24,18 @@ func (path parkedBundle) ReadAt(p []byte, offset int64) (int, error) {
 }
 
 // park puts the bundle into a file of its own. The report must have no Release yet.
-func (c *collector) park(r *attempts.Report) error {
+func (c *collector) park(report *attempts.Report) error {
 	path := c.dir.newPath()
 	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
 	}
-	free := func() { _ = os.Remove(path) } // the next worker tries again
+	free := func() { _ = os.Remove(path) } // otherwise the next Open removes it
 	if err := cmp.Or(c.write(file), file.Close()); err != nil {
 		free()
 		return err
 	}
-	r.Files = io.NewSectionReader(parkedBundle(path), 0, c.index.Size())
-	r.Release = func() { go free() } // the agent holds its lock
+	report.Files = io.NewSectionReader(parkedBundle(path), 0, c.index.Size())
+	report.Release = func() { go free() } // the agent calls Release under its lock
 	return nil
 }

@@ -21,6 +21,11 @@ import (
 	"farm/internal/work/warning/advice"
 )
 
+// Prepare places the files of a call. Shared and common files stay in the folder between calls, so
+// it places only those that the last sweep has not found unchanged. Input and inherited files are
+// new for each call. The worker records the stamp and a checksum of each placed file, by which
+// hasContent later notices a change.
+
 // Contents lists the files and links that a call finds in its folder.
 type Contents struct {
 	Shared, Input *api.Manifest     // bundles; can be nil
@@ -37,15 +42,15 @@ type Contents struct {
 // to keep their order. The period of the shared files precedes the period of the input files.
 const datedSpan = time.Minute
 
-// placed is a file or a folder that the worker has put into a Folder.
-type placed struct {
+// placedFile is a file or a folder that the worker has put into a Folder.
+type placedFile struct {
 	bundle.Entry
-	offset  int64     // of the content in its bundle
-	sum     uint64    // of the content
-	date    time.Time // of its last modification
-	stamp   stamp
-	present int           // the last sweep after which it was in its place
-	origin  *mapjob.Files // nil unless it is from an earlier job
+	offset      int64     // of the content in its bundle
+	sum         uint64    // of the content
+	modTime     time.Time // of its last modification
+	stamp       stamp
+	seenInSweep int           // the last sweep after which it was in its place
+	origin      *mapjob.Files // nil unless it is from an earlier job
 }
 
 // seed is secret, so no call can make two contents with the same sum.
@@ -59,11 +64,14 @@ func newSum() *maphash.Hash {
 
 // Prepare gives the folder exactly these contents, and empties the temporary folder unless KeepTemp
 // applies. After an error the caller must call Remove.
-func (f *Folder) Prepare(ctx context.Context, c Contents) error {
-	key := sharedKeyOf(c.Shared, c.Common)
+func (f *Folder) Prepare(ctx context.Context, contents Contents) error {
+	key := sharedKeyOf(contents.Shared, contents.Common)
 	if key != f.sharedKey {
-		// Forget the old shared files. If the folder has any, it needs a sweep.
-		f.sharedKey, f.sharedEntries, f.shared, f.swept = "", nil, nil, f.swept && f.shared == nil
+		// Only a sweep removes the old shared files.
+		if f.shared != nil {
+			f.swept = false
+		}
+		f.forgetShared()
 	}
 	if !f.swept {
 		if err := f.Clean(); err != nil {
@@ -71,27 +79,33 @@ func (f *Folder) Prepare(ctx context.Context, c Contents) error {
 		}
 	}
 	f.swept = false
-	if err := f.placeBundles(ctx, c); err != nil {
-		f.sharedKey, f.sharedEntries, f.shared = "", nil, nil // they may be incomplete
+	if err := f.placeBundles(ctx, contents); err != nil {
+		f.forgetShared() // they may be incomplete
 		if errors.Is(err, bundle.ErrInvalid) {
-			return &TaskError{err, true} // true: the error is permanent
+			return permanentError(err)
 		}
 		return err
 	}
-	f.sharedKey, f.attributes = key, c.Attributes
-	return cmp.Or(f.placeLinks(c.Links), f.placeFolders(c.Folders), f.readClock())
+	f.sharedKey = key
+	f.keepsAttributes = contents.Attributes
+	return cmp.Or(f.placeLinks(contents.Links), f.placeFolders(contents.Folders), f.readClock())
+}
+
+func (f *Folder) forgetShared() {
+	f.sharedKey = ""
+	f.sharedEntries, f.shared = nil, nil
 }
 
 // placeFolders creates folders as if they belonged to the input.
 func (f *Folder) placeFolders(names []string) error {
 	for _, name := range names {
 		if err := bundle.CheckName(name); err != nil {
-			return &TaskError{err, true}
+			return permanentError(err)
 		}
 		// With the slash, the folder itself is among the parents.
 		for folder := range bundle.Parents(name + "/") {
 			p := f.placedAt(folder)
-			if f.links[folder] != "" || p != nil && p.Kind != bundle.Folder {
+			if f.links[folder] != "" || (p != nil && p.Kind != bundle.Folder) {
 				break
 			}
 			if p != nil {
@@ -101,19 +115,20 @@ func (f *Folder) placeFolders(names []string) error {
 				return err
 			}
 			if f.input == nil {
-				f.input = map[string]*placed{}
+				f.input = map[string]*placedFile{}
 			}
-			f.input[folder] = &placed{Entry: bundle.Entry{Name: folder, Kind: bundle.Folder}}
+			f.input[folder] = &placedFile{Entry: bundle.Entry{Name: folder, Kind: bundle.Folder}}
 		}
 	}
 	return nil
 }
 
-func (f *Folder) placeBundles(ctx context.Context, c Contents) error {
-	var missing, missingCommon []*placed
+func (f *Folder) placeBundles(ctx context.Context, contents Contents) error {
+	var missing, missingCommon []*placedFile
 	for _, p := range f.shared {
 		switch {
-		case p.present == f.sweeps: // the last sweep has found it unchanged
+		case p.seenInSweep == f.lastSweep: // the last sweep has found it unchanged
+			continue
 		case p.origin == nil: // an attached file, and none of an earlier job
 			missing = append(missing, p)
 		default:
@@ -121,10 +136,10 @@ func (f *Folder) placeBundles(ctx context.Context, c Contents) error {
 		}
 	}
 	isNew := f.shared == nil
-	needsShared := (c.Shared != nil && isNew) || len(missing) > 0
-	needsCommon := (len(c.Common) > 0 && isNew) || len(missingCommon) > 0
-	hasOwn := c.Input != nil || len(c.Inherited) > 0
-	if !needsShared && !needsCommon && !hasOwn {
+	needsShared := (contents.Shared != nil && isNew) || len(missing) > 0
+	needsCommon := (len(contents.Common) > 0 && isNew) || len(missingCommon) > 0
+	hasInputFiles := contents.Input != nil || len(contents.Inherited) > 0
+	if !needsShared && !needsCommon && !hasInputFiles {
 		return nil
 	}
 	root, err := f.openRoot()
@@ -133,22 +148,22 @@ func (f *Folder) placeBundles(ctx context.Context, c Contents) error {
 	}
 	defer root.Close()
 	if needsShared {
-		if err := f.placeShared(ctx, root, c.Shared, missing); err != nil {
+		if err := f.placeShared(ctx, root, contents.Shared, missing); err != nil {
 			return fmt.Errorf("shared files: %w", err)
 		}
 	}
 	if needsCommon {
-		if err := f.placeCommon(ctx, root, c.Common, missingCommon); err != nil {
+		if err := f.placeCommon(ctx, root, contents.Common, missingCommon); err != nil {
 			return err
 		}
 	}
-	f.input = map[string]*placed{}
-	if c.Input != nil {
-		if err := f.placeInput(ctx, root, c.Input); err != nil {
+	f.input = map[string]*placedFile{}
+	if contents.Input != nil {
+		if err := f.placeInput(ctx, root, contents.Input); err != nil {
 			return err
 		}
 	}
-	return f.placeInherited(ctx, root, c.Inherited)
+	return f.placeInherited(ctx, root, contents.Inherited)
 }
 
 func (f *Folder) placeInput(ctx context.Context, root *os.Root, m *api.Manifest) error {
@@ -157,9 +172,9 @@ func (f *Folder) placeInput(ctx context.Context, root *os.Root, m *api.Manifest)
 	r, err := bundle.NewReader(value)
 	if err == nil {
 		if err := bundle.CheckApart(r.Entries, f.sharedEntries); err != nil {
-			return &TaskError{err, true}
+			return permanentError(err)
 		}
-		err = f.unpack(root, r, f.input, earlier(), nil)
+		err = f.unpack(root, r, f.input, backdatedNow(), nil)
 	}
 	if err != nil {
 		return fmt.Errorf("input files: %w", err)
@@ -168,18 +183,18 @@ func (f *Folder) placeInput(ctx context.Context, root *os.Root, m *api.Manifest)
 }
 
 // placeShared copies the missing shared files from the cache, or all if the folder has none.
-func (f *Folder) placeShared(ctx context.Context, root *os.Root, m *api.Manifest, missing []*placed) error {
+func (f *Folder) placeShared(ctx context.Context, root *os.Root, m *api.Manifest, missing []*placedFile) error {
 	return f.dir.readCached(ctx, m, func(file *os.File) error {
 		if f.shared == nil {
-			r, err := bundle.NewReader(cancellable{ctx, file})
+			r, err := bundle.NewReader(contextReader{ctx, file})
 			if err != nil {
 				return err
 			}
-			f.sharedEntries, f.shared = r.Entries, make(map[string]*placed, len(r.Entries))
-			return f.unpack(root, r, f.shared, earlier().Add(-datedSpan), nil)
+			f.sharedEntries, f.shared = r.Entries, make(map[string]*placedFile, len(r.Entries))
+			return f.unpack(root, r, f.shared, backdatedNow().Add(-datedSpan), nil)
 		}
 		for _, p := range missing {
-			if err := f.place(root, p, cancellable{ctx, io.NewSectionReader(file, p.offset, p.Size)}); err != nil {
+			if err := f.place(root, p, contextReader{ctx, io.NewSectionReader(file, p.offset, p.Size)}); err != nil {
 				return err
 			}
 		}
@@ -208,43 +223,43 @@ func (d *Dir) readCached(ctx context.Context, m *api.Manifest, read func(*os.Fil
 
 // unpack places all files of a bundle, and records them in the given map, which is f.shared or
 // f.input. The argument newest is the modification time for the newest file.
-func (f *Folder) unpack(root *os.Root, r *bundle.Reader, all map[string]*placed, newest time.Time, origin *mapjob.Files) error {
+func (f *Folder) unpack(root *os.Root, r *bundle.Reader, files map[string]*placedFile, newest time.Time, origin *mapjob.Files) error {
 	dates := bundle.NewDates(r.Entries, newest, datedSpan)
 	return r.Each(func(e bundle.Entry, content io.Reader) error {
-		if rival := f.rivalOf(e); rival != nil {
-			return settleClash(rival, e, origin, content)
+		if rival := f.clashingEntry(e); rival != nil {
+			return clashError(rival, e, origin, content)
 		}
-		if e.Kind == bundle.Folder && all[e.Name] != nil {
+		if e.Kind == bundle.Folder && files[e.Name] != nil {
 			return nil
 		}
 		for parent := range bundle.Parents(e.Name) {
-			if all[parent] == nil {
-				all[parent] = &placed{Entry: bundle.Entry{Name: parent, Kind: bundle.Folder}, present: f.sweeps, origin: origin}
+			if files[parent] == nil {
+				files[parent] = &placedFile{Entry: bundle.Entry{Name: parent, Kind: bundle.Folder}, seenInSweep: f.lastSweep, origin: origin}
 			}
 		}
 		if e.Mode == 0 && e.Kind != bundle.Folder { // the bundle stores no mode for the usual one
 			e.Mode = e.Kind.UsualMode() // whatever the umask of this worker is
 		}
-		all[e.Name] = &placed{Entry: e, offset: r.Offset, date: dates.Of(e), origin: origin}
-		return f.place(root, all[e.Name], content)
+		files[e.Name] = &placedFile{Entry: e, offset: r.Offset, modTime: dates.Of(e), origin: origin}
+		return f.place(root, files[e.Name], content)
 	})
 }
 
 // place creates a file or a folder, and records its state, so that a change is noticed.
-func (f *Folder) place(root *os.Root, p *placed, content io.Reader) (err error) {
+func (f *Folder) place(root *os.Root, p *placedFile, content io.Reader) (err error) {
 	sum := newSum()
-	p.present = f.sweeps
+	p.seenInSweep = f.lastSweep
 	if err := bundle.Create(root, p.Entry, io.TeeReader(content, sum)); err != nil || p.Kind == bundle.Folder {
 		return err
 	}
-	if err := root.Chtimes(p.Name, time.Time{}, p.date); err != nil {
+	if err := root.Chtimes(p.Name, time.Time{}, p.modTime); err != nil {
 		return err
 	}
 	p.sum = sum.Sum64()
 	p.stamp, err = stampIn(root, p.Name)
-	f.newest = max(f.newest, p.stamp.changed)
-	if p.Size >= awaitedBytes {
-		f.newestLarge = p.stamp.changed
+	f.newestChange = max(f.newestChange, p.stamp.changed)
+	if p.Size >= largeFileBytes {
+		f.newestLargeChange = p.stamp.changed
 	}
 	return err
 }
@@ -262,7 +277,7 @@ func (f *Folder) placeLinks(links map[string]string) error {
 	f.links = links
 	for _, name := range slices.Sorted(maps.Keys(links)) {
 		if f.placedAt(name) != nil {
-			return &TaskError{advice.Add(fmt.Errorf("the granted folder %q has the same name as a file or folder of the task", name), "rename one"), true}
+			return permanentError(advice.Add(fmt.Errorf("the granted folder %q has the same name as a file or folder of the task", name), "rename one"))
 		}
 		if err := os.Symlink(links[name], f.path+"/"+name); err != nil {
 			return err
@@ -272,20 +287,22 @@ func (f *Folder) placeLinks(links map[string]string) error {
 }
 
 // placedAt returns the file or folder that the worker has created under a name, or nil.
-func (f *Folder) placedAt(name string) *placed { return cmp.Or(f.input[name], f.shared[name]) }
+func (f *Folder) placedAt(name string) *placedFile { return cmp.Or(f.input[name], f.shared[name]) }
 
 // Waiting for the next tick of the file system's clock is faster than reading a file of
-// awaitedBytes again in hasContent.
+// largeFileBytes again in hasContent.
 const (
-	awaitedBytes = 16 << 20
-	tickWait     = time.Millisecond
-	maxTickWaits = 10
+	largeFileBytes = 16 << 20
+	tickWait       = time.Millisecond
+	maxTickWaits   = 10
 )
 
-// readClock reads the time of the file system, unless the last reading is later than all placed
-// files.
+// readClock records the time of the file system before the call, unless the last reading is later
+// than all placed files. A file that has changed before that time gets a new change time with any
+// write of the call. readClock touches a directory to read the clock, and briefly waits for the
+// clock to pass the large files.
 func (f *Folder) readClock() error {
-	if f.newest == 0 || f.clock > f.newest {
+	if f.newestChange == 0 || f.clockBeforeCall > f.newestChange {
 		return nil
 	}
 	for waits := 0; ; waits++ {
@@ -293,8 +310,8 @@ func (f *Folder) readClock() error {
 			return err
 		}
 		s, err := stampAt(unix.AT_FDCWD, f.Temp())
-		f.clock = s.changed
-		if err != nil || f.clock > f.newestLarge || waits == maxTickWaits {
+		f.clockBeforeCall = s.changed
+		if err != nil || f.clockBeforeCall > f.newestLargeChange || waits == maxTickWaits {
 			return err
 		}
 		time.Sleep(tickWait)
@@ -304,9 +321,9 @@ func (f *Folder) readClock() error {
 // hasContent reports whether a file with the stamp s has the content that the worker has put there.
 // The change time proves that, except for a file that was written in the tick of the clock in which
 // the call began. Then the content decides.
-func (f *Folder) hasContent(dir int, name string, s stamp, p *placed) bool {
+func (f *Folder) hasContent(dir int, name string, s stamp, p *placedFile) bool {
 	// On a volatile file system, writes to a mapped file do not change its times.
-	if s == p.stamp && s.changed < f.clock && !f.dir.volatile {
+	if s == p.stamp && s.changed < f.clockBeforeCall && !f.dir.volatile {
 		return true
 	}
 	fd, err := openAt(dir, name, 0)
@@ -326,8 +343,8 @@ func (f *Folder) hasContent(dir int, name string, s stamp, p *placed) bool {
 // Names returns the sorted names that Prepare has put at the top of the folder.
 func (f *Folder) Names() []string {
 	names := slices.Collect(maps.Keys(f.links))
-	for _, all := range []map[string]*placed{f.shared, f.input} {
-		for name := range all {
+	for _, files := range []map[string]*placedFile{f.shared, f.input} {
+		for name := range files {
 			if !strings.Contains(name, "/") {
 				names = append(names, name)
 			}

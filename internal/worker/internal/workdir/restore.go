@@ -38,10 +38,10 @@ func (f *Folder) Restore(ctx context.Context, m *api.Manifest) error {
 
 // restoreEntry creates a file or folder of a bundle, and removes whatever is in its way.
 func restoreEntry(root *os.Root, e bundle.Entry, content io.Reader) error {
-	if err := makeWay(root, e); err != nil {
+	if err := removeBlockingParent(root, e); err != nil {
 		return err
 	}
-	if file := openOwnFile(root, e); file != nil {
+	if file := openForOverwrite(root, e); file != nil {
 		return overwrite(file, e, content)
 	}
 	if e.Kind != bundle.Folder {
@@ -52,12 +52,11 @@ func restoreEntry(root *os.Root, e bundle.Entry, content io.Reader) error {
 	return bundle.Create(root, e, content)
 }
 
-// makeWay removes a file or link in the place of a folder that an entry needs.
-func makeWay(root *os.Root, e bundle.Entry) error {
+// removeBlockingParent removes a file or link in the place of a folder that an entry needs.
+func removeBlockingParent(root *os.Root, e bundle.Entry) error {
 	name := e.Name
 	if e.Kind == bundle.Folder {
-		// This makes the entry itself one of the parents.
-		name += "/x"
+		name += "/x" // an imaginary child makes the entry itself one of the parents
 	}
 	for parent := range bundle.Parents(name) {
 		if info, err := root.Lstat(parent); err == nil && !info.IsDir() {
@@ -67,9 +66,9 @@ func makeWay(root *os.Root, e bundle.Entry) error {
 	return nil
 }
 
-// openOwnFile opens the regular file of an entry for writing. It returns nil if there is none, or
-// if the file has further names (hard links).
-func openOwnFile(root *os.Root, e bundle.Entry) *os.File {
+// openForOverwrite opens the regular file of an entry for writing. It returns nil if there is none,
+// or if the file has further names (hard links).
+func openForOverwrite(root *os.Root, e bundle.Entry) *os.File {
 	named, err := root.Lstat(e.Name)
 	if err != nil || e.Kind == bundle.Folder || !named.Mode().IsRegular() {
 		return nil

@@ -15,12 +15,13 @@ import (
 	"farm/internal/chunk/bundle"
 )
 
-// spoolBytes limits the bundles that wait for their uploads on disk, for each lane. Collect waits
-// for space. A larger bundle takes all the space.
+// spoolBytes limits the bundles that wait for their uploads on disk. Small and large bundles have
+// separate lanes, each with its own limit. Collect waits for space. A bundle that exceeds the limit
+// takes all the space.
 var spoolBytes = [attempts.Lanes]int64{attempts.Small: 512 << 20, attempts.Large: 2 * bundle.MaxSmallSize}
 
-// linkedBytes is the size from which a spool links to a file instead of copying it.
-const linkedBytes = 1 << 20
+// minLinkedBytes is the size from which a spool links to a file instead of copying it.
+const minLinkedBytes = 1 << 20
 
 // spool is a bundle that waits on the disk for its upload. The large files of a call that has ended
 // stay as they are, under new names outside its folder. All other bytes are in one file without a
@@ -33,10 +34,10 @@ type spool struct {
 
 // section is a part of a spool.
 type section struct {
-	start, size int64 // in the bundle
-	at          int64 // in the file of the spool, unless link is set
-	link        string
-	stamp       stamp // of link
+	start, size int64  // in the bundle
+	fileOffset  int64  // in the file of the spool, unless link is set
+	link        string // path of a hard link to the file with these bytes; empty if they are copied
+	stamp       stamp  // of link
 }
 
 func (s *spool) size() int64 {
@@ -50,7 +51,7 @@ func (s *spool) size() int64 {
 // Write adds a copy of some bytes.
 func (s *spool) Write(p []byte) (int, error) {
 	if len(s.parts) == 0 || s.parts[len(s.parts)-1].link != "" {
-		s.parts = append(s.parts, section{start: s.size(), at: s.copied})
+		s.parts = append(s.parts, section{start: s.size(), fileOffset: s.copied})
 	}
 	n, err := s.file.Write(p)
 	s.parts[len(s.parts)-1].size += int64(n)
@@ -69,7 +70,7 @@ func (s *spool) link(path, name string, listed stamp) bool {
 		return false
 	}
 	if linked, err := stampAt(unix.AT_FDCWD, name); err != nil || !linked.sameContent(listed) {
-		_ = os.Remove(name) // the next worker tries again
+		_ = os.Remove(name) // otherwise the next Open removes it
 		return false
 	}
 	s.parts = append(s.parts, section{start: s.size(), size: listed.size, link: name, stamp: listed})
@@ -106,7 +107,7 @@ func (s *spool) ReadAt(p []byte, offset int64) (n int, err error) {
 // thousands.
 func (s *spool) read(part section, p []byte, offset int64) error {
 	if part.link == "" {
-		_, err := s.file.ReadAt(p, part.at+offset)
+		_, err := s.file.ReadAt(p, part.fileOffset+offset)
 		return err
 	}
 	file, err := os.OpenFile(part.link, os.O_RDONLY|unix.O_NONBLOCK|unix.O_NOFOLLOW, 0)
@@ -127,13 +128,13 @@ func (s *spool) remove() {
 	_ = s.file.Close() // nobody needs its content
 	for _, part := range s.parts {
 		if part.link != "" {
-			_ = os.Remove(part.link) // the next worker tries again
+			_ = os.Remove(part.link) // otherwise the next Open removes it
 		}
 	}
 }
 
-// spool puts the bundle into a spool, which the report keeps.
-func (c *collector) spool(r *attempts.Report) error {
+// spoolBundle puts the bundle into a spool, which the report keeps.
+func (c *collector) spoolBundle(report *attempts.Report) error {
 	size := c.index.Size()
 	lane := attempts.LaneOf(size)
 	space := c.dir.spoolSpace[lane]
@@ -155,13 +156,13 @@ func (c *collector) spool(r *attempts.Report) error {
 		space.Release(weight)
 	}
 	// The file loses its name at once, so it disappears when it is closed.
-	if err := cmp.Or(os.Remove(file.Name()), c.fill(s)); err != nil {
+	if err := cmp.Or(os.Remove(file.Name()), c.writeSpool(s)); err != nil {
 		free()
 		return err
 	}
-	previous := r.Release
-	r.Files = io.NewSectionReader(s, 0, size)
-	r.Release = func() {
+	previous := report.Release
+	report.Files = io.NewSectionReader(s, 0, size)
+	report.Release = func() {
 		if previous != nil {
 			previous()
 		}
@@ -170,8 +171,8 @@ func (c *collector) spool(r *attempts.Report) error {
 	return nil
 }
 
-// fill is like write for a spool.
-func (c *collector) fill(s *spool) error {
+// writeSpool is like write for a spool.
+func (c *collector) writeSpool(s *spool) error {
 	root, err := c.openRoot()
 	if err != nil {
 		return err
@@ -181,11 +182,11 @@ func (c *collector) fill(s *spool) error {
 		return err
 	}
 	buffered := bufio.NewWriterSize(s, int(min(c.index.Size(), bufferBytes)))
-	for _, o := range c.found {
+	for _, o := range c.outputs {
 		if o.Kind == bundle.Folder {
 			continue
 		}
-		if c.ended && o.Size >= linkedBytes {
+		if c.callEnded && o.Size >= minLinkedBytes {
 			if err := buffered.Flush(); err != nil {
 				return err
 			}
@@ -193,7 +194,7 @@ func (c *collector) fill(s *spool) error {
 				continue
 			}
 		}
-		if err := c.copy(root, o, buffered); err != nil {
+		if err := c.copyFile(root, o, buffered); err != nil {
 			return err
 		}
 	}

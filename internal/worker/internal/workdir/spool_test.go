@@ -26,9 +26,9 @@ func TestSpoolHasTheBundleWithoutCopiesOfLargeFiles(t *testing.T) {
 		_, _ = source.Read(b) // it never fails
 		return string(b)
 	}
-	files := tree{"a": content(linkedBytes), "b/c*": content(linkedBytes + 3), "b/d": content(100), "b/e/": "", "f": "",
-		"g": content(linkedBytes - 1), "twin": content(linkedBytes), "z": content(linkedBytes + 1)}
-	for ended, wantLinked := range map[bool]int64{false: 0, true: 3*linkedBytes + 4} {
+	files := tree{"a": content(minLinkedBytes), "b/c*": content(minLinkedBytes + 3), "b/d": content(100), "b/e/": "", "f": "",
+		"g": content(minLinkedBytes - 1), "twin": content(minLinkedBytes), "z": content(minLinkedBytes + 1)}
+	for ended, wantLinked := range map[bool]int64{false: 0, true: 3*minLinkedBytes + 4} {
 		r := newRig(t, Config{})
 		f := r.prepared(Contents{})
 		must(t, os.Link(files.write(t, f.Path())+"/twin", f.Path()+"/twin2"))
@@ -56,11 +56,11 @@ func TestSpoolHasTheBundleWithoutCopiesOfLargeFiles(t *testing.T) {
 
 func TestSpoolNoticesALateWrite(t *testing.T) {
 	f := newRig(t, Config{}).prepared(Contents{})
-	path := tree{"a": strings.Repeat("x", linkedBytes)}.write(t, f.Path()) + "/a"
+	path := tree{"a": strings.Repeat("x", minLinkedBytes)}.write(t, f.Path()) + "/a"
 	var report attempts.Report
-	must(t, os.Chtimes(path, earlier(), earlier()), f.Collect(t.Context(), &report, Collection{Ended: true}))
+	must(t, os.Chtimes(path, backdatedNow(), backdatedNow()), f.Collect(t.Context(), &report, Collection{Ended: true}))
 	defer report.Release()
-	must(t, os.WriteFile(path, make([]byte, linkedBytes), 0o600))
+	must(t, os.WriteFile(path, make([]byte, minLinkedBytes), 0o600))
 	if _, err := io.Copy(io.Discard, report.Files); err == nil || !strings.Contains(err.Error(), "has changed") {
 		t.Errorf("error %v", err)
 	}
@@ -81,7 +81,7 @@ func TestCollectUpToTheLargeLimit(t *testing.T) {
 	r.awaitSpools(attempts.Large)
 	must(t, os.Truncate(path, 16<<30+1))
 	expectTaskError(t, f.Collect(t.Context(), &attempts.Report{}, how), false, "more than 16384 MiB")
-	if r.exceeds(16<<30+1<<20) || !r.exceeds(17<<30) {
+	if r.exceedsFolderLimit(16<<30+1<<20) || !r.exceedsFolderLimit(17<<30) {
 		t.Error("the default limit of a folder must have room for the largest files, and little more")
 	}
 }

@@ -40,7 +40,7 @@ func (s *Stdin) Write(p []byte) (n int, err error) {
 func (d *Dir) createFile() (*os.File, error) {
 	const flags = os.O_WRONLY | os.O_CREATE | os.O_EXCL
 	file, err := os.OpenFile(d.newPath(), flags, 0o600)
-	if os.IsNotExist(err) && d.restore() == nil { // somebody has cleaned up the disk
+	if os.IsNotExist(err) && d.recreate() == nil { // somebody has cleaned up the disk
 		return os.OpenFile(d.newPath(), flags, 0o600)
 	}
 	return file, err
@@ -69,10 +69,10 @@ func (s *Stdin) MoveTo(f *Folder) (_ *os.File, err error) {
 	if s.file, err = os.Open(path); err != nil {
 		return nil, err
 	}
-	p := &placed{Entry: bundle.Entry{Name: stdinName}}
+	p := &placedFile{Entry: bundle.Entry{Name: stdinName}}
 	p.stamp, err = stampOfOpen(int(s.file.Fd()))
 	if f.input == nil {
-		f.input = map[string]*placed{}
+		f.input = map[string]*placedFile{}
 	}
 	f.input[stdinName] = p // so Watch does not count it as written by the command
 	return s.file, err
@@ -85,7 +85,8 @@ func (s *Stdin) Close() {
 	}
 	_ = s.file.Close() // nobody needs its content
 	if !s.moved {
-		_ = os.Remove(s.file.Name()) // the next worker tries again
+		_ = os.Remove(s.file.Name()) // otherwise the next Open removes it
 	}
-	s.file, s.moved = nil, false
+	s.file = nil
+	s.moved = false
 }

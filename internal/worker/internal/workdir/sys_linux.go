@@ -6,14 +6,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// chmodAt sets permissions without following a link. The system call for that needs Linux 6.6.
+// chmodAt sets permissions without following a link. The system call for that needs Linux 6.6, so
+// chmodAt opens the file, and changes it through /proc. It leaves special files alone.
 func chmodAt(dir int, name string, mode uint32) error {
 	fd, err := openAt(dir, name, unix.O_PATH)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = unix.Close(fd) }()
-	if s, err := stampOfOpen(fd); err != nil || !s.isFolder() && !s.isFile() {
+	if s, err := stampOfOpen(fd); err != nil || (!s.isFolder() && !s.isFile()) {
 		return err
 	}
 	return pathError("chmod", name, unix.Chmod("/proc/self/fd/"+strconv.Itoa(fd), mode))

@@ -11,13 +11,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file has the system calls with which the package reads and removes trees that the user's
+// code controls. They work relative to the descriptor of a folder (the parameter dir), and never
+// follow a link, so a call cannot lead the worker out of its folder.
+
 // bufferBytes is the greatest size of a buffer for copying.
 const bufferBytes = 128 << 10
 
 // Permissions that the worker needs for a folder. A call may have taken them away.
 const (
-	toRead   = 0o500
-	toChange = 0o700
+	permToRead   = 0o500
+	permToChange = 0o700
 )
 
 // stamp is the state of a file's inode.
@@ -25,13 +29,17 @@ type stamp struct {
 	id                fileID
 	mode, uid, gid    uint32
 	size              int64
-	modified, changed int64
+	modified, changed int64 // mtime and ctime, in nanoseconds
 }
 
 type fileID struct{ device, inode uint64 }
 
 func stampOf(s *unix.Stat_t) stamp {
-	return stamp{fileID{widen(s.Dev), s.Ino}, uint32(widen(s.Mode)), s.Uid, s.Gid, s.Size, s.Mtim.Nano(), s.Ctim.Nano()}
+	return stamp{
+		id:   fileID{device: widen(s.Dev), inode: s.Ino},
+		mode: uint32(widen(s.Mode)), uid: s.Uid, gid: s.Gid,
+		size: s.Size, modified: s.Mtim.Nano(), changed: s.Ctim.Nano(),
+	}
 }
 
 // widen converts a field whose type depends on the system.
@@ -42,16 +50,25 @@ func (s stamp) isFile() bool   { return s.mode&unix.S_IFMT == unix.S_IFREG }
 
 // fileType returns the type of a file that is neither regular nor a folder.
 func (s stamp) fileType() fs.FileMode {
-	return map[uint32]fs.FileMode{unix.S_IFLNK: fs.ModeSymlink, unix.S_IFIFO: fs.ModeNamedPipe, unix.S_IFSOCK: fs.ModeSocket,
-		unix.S_IFCHR: fs.ModeDevice, unix.S_IFBLK: fs.ModeDevice}[s.mode&unix.S_IFMT]
+	switch s.mode & unix.S_IFMT {
+	case unix.S_IFLNK:
+		return fs.ModeSymlink
+	case unix.S_IFIFO:
+		return fs.ModeNamedPipe
+	case unix.S_IFSOCK:
+		return fs.ModeSocket
+	case unix.S_IFCHR, unix.S_IFBLK:
+		return fs.ModeDevice
+	}
+	return 0
 }
 
-// earlier returns the modification time for a file that the worker has written. Any later write
-// changes it, even within one tick of the file system's clock.
-func earlier() time.Time { return time.Now().Add(-5 * time.Second) }
+// backdatedNow returns the modification time for a file that the worker has written. Any later
+// write changes it, even within one tick of the file system's clock.
+func backdatedNow() time.Time { return time.Now().Add(-5 * time.Second) }
 
-// repeat calls a system call again after an interruption.
-func repeat(call func() error) error {
+// retryOnEINTR calls a system call again after an interruption.
+func retryOnEINTR(call func() error) error {
 	for {
 		if err := call(); !errors.Is(err, unix.EINTR) {
 			return err
@@ -67,7 +84,7 @@ func pathError(op, name string, err error) error {
 }
 
 func statAt(dir int, name string, s *unix.Stat_t) error {
-	return pathError("stat", name, repeat(func() error { return unix.Fstatat(dir, name, s, unix.AT_SYMLINK_NOFOLLOW) }))
+	return pathError("stat", name, retryOnEINTR(func() error { return unix.Fstatat(dir, name, s, unix.AT_SYMLINK_NOFOLLOW) }))
 }
 
 // stampAt returns the stamp of a file. It does not follow a link.
@@ -79,13 +96,13 @@ func stampAt(dir int, name string) (stamp, error) {
 
 func stampOfOpen(fd int) (stamp, error) {
 	var s unix.Stat_t
-	err := repeat(func() error { return unix.Fstat(fd, &s) })
+	err := retryOnEINTR(func() error { return unix.Fstat(fd, &s) })
 	return stampOf(&s), os.NewSyscallError("fstat", err)
 }
 
 // openAt opens a file for reading. It neither follows a link nor waits for a pipe.
 func openAt(dir int, name string, flags int) (fd int, err error) {
-	err = repeat(func() error {
+	err = retryOnEINTR(func() error {
 		fd, err = unix.Openat(dir, name, flags|unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 		return err
 	})
@@ -98,11 +115,11 @@ type openFolder struct {
 	stamp
 }
 
-// enter opens a folder, and gives its owner the permissions that are needed. It does not follow a
-// link.
-func enter(dir int, name string, needed uint32) (openFolder, error) {
+// enterFolder opens a folder, and gives its owner the permissions that are needed. It does not
+// follow a link.
+func enterFolder(dir int, name string, needed uint32) (openFolder, error) {
 	fd, err := openAt(dir, name, unix.O_DIRECTORY)
-	if errors.Is(err, unix.EACCES) && chmodAt(dir, name, toChange) == nil {
+	if errors.Is(err, unix.EACCES) && chmodAt(dir, name, permToChange) == nil {
 		fd, err = openAt(dir, name, unix.O_DIRECTORY)
 	}
 	if err != nil {
@@ -127,7 +144,7 @@ func (f openFolder) each(visit func(name string) error) error {
 	var names []string
 	for buffer := make([]byte, 4096); ; {
 		var n int
-		err := repeat(func() (err error) {
+		err := retryOnEINTR(func() (err error) {
 			n, err = unix.ReadDirent(f.fd, buffer)
 			return err
 		})
@@ -151,7 +168,7 @@ func (f openFolder) reset(like stamp) error {
 		n, _ = unix.Flistxattr(f.fd, list) // it fails if a process has just added one
 		for name := range strings.SplitSeq(string(list[:max(n, 0)]), "\x00") {
 			if strings.HasPrefix(name, "user.") || strings.HasPrefix(name, "system.posix_acl") {
-				_ = unix.Fremovexattr(f.fd, name) // as above
+				_ = unix.Fremovexattr(f.fd, name) // it fails if a process has just removed it
 			}
 		}
 	}
@@ -177,15 +194,15 @@ const (
 func removeAll(dir int, name string) error {
 	for tries := 0; ; {
 		err := removeOne(dir, name)
-		if !isFull(err) || tries == removeTries {
+		if !isNotEmpty(err) || tries == removeTries {
 			return err
 		}
-		top, err := enter(dir, name, toChange)
+		top, err := enterFolder(dir, name, permToChange)
 		if err != nil {
 			return err
 		}
 		r := remover{top: top}
-		err = r.empty(top, 0)
+		err = r.removeEntries(top, 0)
 		top.close()
 		if err != nil {
 			return err
@@ -198,9 +215,9 @@ func removeAll(dir int, name string) error {
 
 // removeOne removes a file or an empty folder.
 func removeOne(dir int, name string) error {
-	err := repeat(func() error { return unix.Unlinkat(dir, name, unix.AT_REMOVEDIR) })
+	err := retryOnEINTR(func() error { return unix.Unlinkat(dir, name, unix.AT_REMOVEDIR) })
 	if errors.Is(err, unix.ENOTDIR) {
-		err = repeat(func() error { return unix.Unlinkat(dir, name, 0) })
+		err = retryOnEINTR(func() error { return unix.Unlinkat(dir, name, 0) })
 	}
 	if errors.Is(err, unix.ENOENT) {
 		return nil
@@ -208,8 +225,8 @@ func removeOne(dir int, name string) error {
 	return pathError("remove", name, err)
 }
 
-// isFull reports whether a removal has failed because the folder is not empty.
-func isFull(err error) bool { return errors.Is(err, unix.ENOTEMPTY) || errors.Is(err, unix.EEXIST) }
+// isNotEmpty reports whether a removal has failed because the folder is not empty.
+func isNotEmpty(err error) bool { return errors.Is(err, unix.ENOTEMPTY) || errors.Is(err, unix.EEXIST) }
 
 // remover makes one pass over a tree. It moves the folders that are too deep to the top, for the
 // next pass.
@@ -218,14 +235,14 @@ type remover struct {
 	moved bool
 }
 
-func (r *remover) empty(f openFolder, depth int) error {
+func (r *remover) removeEntries(f openFolder, depth int) error {
 	return f.each(func(name string) error {
 		// Only a folder with entries needs more work. A mount point gives another error, so it is
 		// not entered.
-		if err := removeOne(f.fd, name); !isFull(err) {
+		if err := removeOne(f.fd, name); !isNotEmpty(err) {
 			return err
 		}
-		child, err := enter(f.fd, name, toChange)
+		child, err := enterFolder(f.fd, name, permToChange)
 		if err != nil {
 			return err
 		}
@@ -234,12 +251,12 @@ func (r *remover) empty(f openFolder, depth int) error {
 			r.moved = true
 			return pathError("rename", name, unix.Renameat(f.fd, name, r.top.fd, rand.Text()))
 		}
-		if err := r.empty(child, depth+1); err != nil {
+		if err := r.removeEntries(child, depth+1); err != nil {
 			return err
 		}
-		if err := removeOne(f.fd, name); !isFull(err) {
+		if err := removeOne(f.fd, name); !isNotEmpty(err) {
 			return err
 		}
-		return nil
+		return nil // the next pass removes what has appeared meanwhile
 	})
 }

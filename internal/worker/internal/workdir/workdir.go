@@ -59,13 +59,13 @@ const (
 	// foldersName and the names below it are short, because the path of a socket in TMPDIR can have
 	// only 107 bytes.
 	foldersName = "f"
-	// releasedFoldersName is where workers of earlier releases have left their folders.
-	releasedFoldersName = "farm-folders"
+	// legacyFoldersName is where workers of earlier releases have left their folders.
+	legacyFoldersName = "farm-folders"
 )
 
-// firstNames is the least number with six digits of base 36. The names of folders count from a
+// minSixDigitName is the least number with six digits of base 36. The names of folders count from a
 // random number of that length.
-const firstNames = 36 * 36 * 36 * 36 * 36
+const minSixDigitName = 36 * 36 * 36 * 36 * 36
 
 // ErrInUse is returned if another process has locked the directory.
 var ErrInUse = errors.New("another worker uses this directory")
@@ -88,10 +88,10 @@ type Config struct {
 
 // Dir is the directory of a worker. It is safe for concurrent use.
 type Dir struct {
-	cfg     Config
-	cache   *cache
-	folders string       // parent of all folders
-	names   atomic.Int64 // the last number that is a name there
+	cfg      Config
+	cache    *cache
+	folders  string       // parent of all folders
+	lastName atomic.Int64 // the last number that is a name there
 	// volatile is true if the file system does not record writes to a mapped file in the file's
 	// times.
 	volatile   bool
@@ -99,26 +99,36 @@ type Dir struct {
 	spools     atomic.Int64        // bundles that wait on the disk for their uploads
 	freeIdle   func()              // makes idle processes release their files; can be nil
 	writers    *semaphore.Weighted // held by the steps of WithSpace
-	space      func(path string) (space, error)
 	lastSpace  sharedSpace
+	// Tests replace these functions to simulate a full disk.
+	space      func(path string) (space, error)
 	writeProbe func(path string) error
 
 	closed     chan struct{}
 	background sync.WaitGroup
 
-	mu    sync.Mutex
-	lock  *os.File
-	taken map[*Folder]bool  // in use
-	idle  []*Folder         // the oldest first
-	users map[*Folder]int64 // bytes that calls had written when Watch last measured them
+	mu           sync.Mutex
+	lock         *os.File
+	taken        map[*Folder]bool  // in use
+	idle         []*Folder         // the oldest first
+	writtenBytes map[*Folder]int64 // bytes that calls had written when Watch last measured them
 }
 
 // Open locks the directory, and removes the folders that an earlier process has left.
 func Open(cfg Config) (*Dir, error) {
-	cfg.CacheBytes, cfg.FolderBytes = cmp.Or(cfg.CacheBytes, DefaultCacheBytes), cmp.Or(cfg.FolderBytes, DefaultFolderBytes)
-	cfg.Log, cfg.Slots = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler)), max(cfg.Slots, 1)
-	d := &Dir{cfg: cfg, space: spaceOf, closed: make(chan struct{}), users: map[*Folder]int64{}}
-	d.taken, d.writers, d.writeProbe = map[*Folder]bool{}, semaphore.NewWeighted(allWriters), writeProbe
+	cfg.CacheBytes = cmp.Or(cfg.CacheBytes, DefaultCacheBytes)
+	cfg.FolderBytes = cmp.Or(cfg.FolderBytes, DefaultFolderBytes)
+	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
+	cfg.Slots = max(cfg.Slots, 1)
+	d := &Dir{
+		cfg:          cfg,
+		writers:      semaphore.NewWeighted(allWriters),
+		space:        spaceOf,
+		writeProbe:   writeProbe,
+		closed:       make(chan struct{}),
+		taken:        map[*Folder]bool{},
+		writtenBytes: map[*Folder]int64{},
+	}
 	for lane, bytes := range spoolBytes {
 		d.spoolSpace[lane] = semaphore.NewWeighted(bytes)
 	}
@@ -146,13 +156,14 @@ func (d *Dir) open() error {
 	if d.lock, err = lockDir(path); err != nil {
 		return err
 	}
-	d.folders, d.volatile = filepath.Join(path, foldersName), isVolatile(path)
-	if err := errors.Join(removeAll(unix.AT_FDCWD, d.folders), removeAll(unix.AT_FDCWD, filepath.Join(path, releasedFoldersName))); err != nil {
+	d.folders = filepath.Join(path, foldersName)
+	d.volatile = isVolatile(path)
+	if err := errors.Join(removeAll(unix.AT_FDCWD, d.folders), removeAll(unix.AT_FDCWD, filepath.Join(path, legacyFoldersName))); err != nil {
 		d.cfg.Log.Warn("cannot remove the folders of an earlier worker", "path", path, "error", err)
 	}
 	// The names begin at a random number, because the processes of an earlier worker can still use
 	// the paths of their folders.
-	d.names.Store(firstNames + rand.Int64N(30*firstNames))
+	d.lastName.Store(minSixDigitName + rand.Int64N(30*minSixDigitName))
 	if err := makePrivate(d.folders); err != nil {
 		return err
 	}
@@ -208,22 +219,24 @@ func (d *Dir) runExpiry() {
 	}
 }
 
-// expire removes the cached files and the folders that have been unused for too long.
+// expire removes the cached files and the folders that have been unused for too long. Of the idle
+// folders with shared files, only the newest Config.Slots stay.
 func (d *Dir) expire(now time.Time) {
 	d.cache.evict(now)
 	d.mu.Lock()
-	var old []*Folder
+	var expired []*Folder
 	copies := 0 // of shared files
 	for i, f := range slices.Backward(d.idle) {
 		if f.sharedKey != "" {
 			copies++
 		}
-		if now.Sub(f.idleSince) > folderLifetime || f.sharedKey != "" && copies > d.cfg.Slots {
-			old, d.idle = append(old, f), slices.Delete(d.idle, i, i+1)
+		if now.Sub(f.idleSince) > folderLifetime || (f.sharedKey != "" && copies > d.cfg.Slots) {
+			expired = append(expired, f)
+			d.idle = slices.Delete(d.idle, i, i+1)
 		}
 	}
 	d.mu.Unlock()
-	for _, f := range old {
+	for _, f := range expired {
 		f.Remove()
 	}
 }
@@ -243,6 +256,9 @@ func (e *TaskError) Unwrap() error { return e.Err }
 func taskErrorf(format string, args ...any) error {
 	return &TaskError{Err: fmt.Errorf(format, args...)}
 }
+
+// permanentError returns an error of the task that each further attempt would have too.
+func permanentError(cause error) error { return &TaskError{Err: cause, Permanent: true} }
 
 // advisedError returns an error of the task with a remedy.
 func advisedError(cause error, remedy string) error {
