@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"farm/internal/api"
@@ -40,14 +39,14 @@ func (a *NamespaceActivity) IsObject() bool {
 // Activity returns the timers, calls and failed messages of the namespace, even if it has no
 // content.
 func (n *Namespace) Activity(ctx context.Context) (*NamespaceActivity, error) {
-	if err := n.check(); err != nil {
+	if err := n.checkName(); err != nil {
 		return nil, err
 	}
 	return n.activity(ctx, &api.GetActivity{Namespace: n.name})
 }
 
 func (n *Namespace) activity(ctx context.Context, q *api.GetActivity) (*NamespaceActivity, error) {
-	r, err := n.c.conn.Do(ctx, &api.Call{Stale: n.stale, Op: &api.Call_GetActivity{GetActivity: q}}, false)
+	r, err := n.c.do(ctx, &api.Call{Stale: n.stale, Op: &api.Call_GetActivity{GetActivity: q}})
 	if err != nil {
 		return nil, fmt.Errorf("activity of %s: %w", n.name, err)
 	}
@@ -57,12 +56,13 @@ func (n *Namespace) activity(ctx context.Context, q *api.GetActivity) (*Namespac
 		}
 		return out
 	}
-	a := r.GetActivity()
-	return &NamespaceActivity{Deployment: a.GetDeployment(), DeploymentVersion: a.GetDeploymentVersion(), Indexing: a.GetIndexing(),
-		Timers: infos(a.GetTimers()), TimerCount: int(a.GetTimerCount()), openRequests: a.GetOpenRequests(),
-		Unfinished: infos(a.GetUnfinished()), Latest: infos(a.GetLatest()), Failed: infos(a.GetFailed())}, nil
+	answer := r.GetActivity()
+	return &NamespaceActivity{Deployment: answer.GetDeployment(), DeploymentVersion: answer.GetDeploymentVersion(), Indexing: answer.GetIndexing(),
+		Timers: infos(answer.GetTimers()), TimerCount: int(answer.GetTimerCount()), openRequests: answer.GetOpenRequests(),
+		Unfinished: infos(answer.GetUnfinished()), Latest: infos(answer.GetLatest()), Failed: infos(answer.GetFailed())}, nil
 }
 
+// timerList describes the timers for a warning.
 func (a *NamespaceActivity) timerList() string {
 	var titles []string
 	for _, t := range a.Timers {
@@ -77,48 +77,45 @@ func (a *NamespaceActivity) timerList() string {
 func (n *Namespace) timersForWarning(ctx context.Context) *NamespaceActivity {
 	a, err := n.activity(ctx, &api.GetActivity{Namespace: n.name, OnlyTimers: true})
 	if err != nil {
-		tellOrWarn(ctx, "cannot look for timers: %v", err)
+		warnUser(ctx, "cannot look for timers: %v", err)
 		return &NamespaceActivity{}
 	}
 	return a
 }
 
+// warnAboutExport names the timers and replies of the namespace, which are tasks and therefore no
+// part of its exported content.
 func (n *Namespace) warnAboutExport(ctx context.Context) {
 	a := n.timersForWarning(ctx)
 	if a.openRequests != "" {
-		tellOrWarn(ctx, "the export lacks the replies for %s, which has %s", n.name, a.openRequests)
+		warnUser(ctx, "the export lacks the replies for %s, which has %s", n.name, a.openRequests)
 	}
 	if a.TimerCount > 0 {
-		tellOrWarn(ctx, "the export lacks the timers of %s, which has %s", n.name, a.timerList())
+		warnUser(ctx, "the export lacks the timers of %s, which has %s", n.name, a.timerList())
 	}
 }
 
+// warnAboutImport names the timers and replies that will reach the imported content, or warns that
+// a deployed object has no timer.
 func (n *Namespace) warnAboutImport(ctx context.Context) {
 	a := n.timersForWarning(ctx)
 	if a.openRequests != "" {
-		tellOrWarn(ctx, "the new content of %s still gets the replies to %s", n.name, a.openRequests)
+		warnUser(ctx, "the new content of %s still gets the replies to %s", n.name, a.openRequests)
 	}
 	switch {
 	case a.TimerCount > 0:
-		tellOrWarn(ctx, "the new content brings no timers, but %s still has %s", n.name, a.timerList())
+		warnUser(ctx, "the new content brings no timers, but %s still has %s", n.name, a.timerList())
 	case a.Deployment != "":
-		tellOrWarn(ctx, "%s has no timer, because the new content brings none; if it needs one, call the method that sets it", n.name)
+		warnUser(ctx, "%s has no timer, because the new content brings none; if it needs one, call the method that sets it", n.name)
 	}
 }
 
-// tellOrWarn passes a warning to the receiver in the context, or logs it if there is none.
-func tellOrWarn(ctx context.Context, format string, args ...any) {
+// warnUser passes a warning to the receiver that package warning has put into the context. Without
+// a receiver, it logs the warning.
+func warnUser(ctx context.Context, format string, args ...any) {
 	if text := fmt.Sprintf(format, args...); !warning.Tell(ctx, text) {
 		warnOnce(text)
 	}
-}
-
-// checkMethodFilter checks Filter.Method.
-func checkMethodFilter(method string) error {
-	if method != "" && (kinds.ReceiverOf(method) == "" || strings.ContainsAny(method, "*?, ")) {
-		return fmt.Errorf("%w: %.200q is not the name of one method with its type, such as Account.Deposit", ErrInvalid, method)
-	}
-	return nil
 }
 
 // CallCounts has the figures of a deployment for about the last hour. Of the time before its start,
@@ -139,7 +136,7 @@ type MethodCounts struct {
 
 // CountCalls returns the recent figures of the deployments that a pattern includes.
 func (c *Client) CountCalls(ctx context.Context, pattern string) (*CallCounts, error) {
-	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_CountCalls{CountCalls: &api.CountCalls{Pattern: pattern}}}, false)
+	r, err := c.do(ctx, &api.Call{Op: &api.Call_CountCalls{CountCalls: &api.CountCalls{Pattern: pattern}}})
 	if err != nil {
 		return nil, fmt.Errorf("calls of %s: %w", pattern, err)
 	}

@@ -40,23 +40,24 @@ type RetriedAnswers struct {
 	Final    int // they stay as they are, because their caller had a token with RoleCall
 }
 
-// RetryAllCounting is RetryAll, and also adds to the counts while it proceeds.
+// RetryAllCounting is RetryAll, and also adds to the counts while it proceeds. Info.Cautions
+// explains the cautions, for which it leaves tasks out.
 func (c *Client) RetryAllCounting(ctx context.Context, f Filter, counts *RetriedAnswers) iter.Seq2[string, error] {
 	return func(yield func(string, error) bool) {
 		if err := caution.CheckAccepted(f.Accept); err != nil {
 			yield("", fmt.Errorf("%w: %w", ErrInvalid, err))
 			return
 		}
-		all := f
-		all.WithoutCautions = false     // the plan must see the tasks with cautions, to count them
-		list, err := c.parked(ctx, all) // the failed and cancelled tasks that the filter selects
+		withCautions := f
+		withCautions.WithoutCautions = false         // the plan must see the tasks with cautions, to count them
+		list, err := c.listParked(ctx, withCautions) // the failed and cancelled tasks that the filter selects
 		if err != nil {
 			yield("", err)
 			return
 		}
 		plan := planRetry(list, &f)
 		counts.Final += plan.final
-		timers, goesOn := 0, true
+		timers, wantsMore := 0, true
 		c.changeTasks(ctx, "retry", plan.ids, func(id string, err error) bool {
 			if err == nil && plan.chosen[id].heard {
 				counts.Repeated++
@@ -65,19 +66,20 @@ func (c *Client) RetryAllCounting(ctx context.Context, f Filter, counts *Retried
 				timers++
 			}
 			// An empty ID comes with an error that ends the whole retry.
-			goesOn = yield(id, err) && id != ""
-			return goesOn
+			wantsMore = yield(id, err) && id != ""
+			return wantsMore
 		})
 		if timers > 0 {
 			warning.Tell(ctx, fmt.Sprintf("timers of objects (%d) keep their start times", timers))
 		}
-		switch {
-		case plan.leftOut.Tasks == 0 || !goesOn: // nothing was left out, or the iteration has ended
-		case f.WithoutCautions:
-			warning.Tell(ctx, "left out "+plan.leftOut.String())
-		default:
-			yield("", &cautionError{plan.leftOut})
+		if plan.leftOut.Tasks == 0 || !wantsMore {
+			return
 		}
+		if f.WithoutCautions {
+			warning.Tell(ctx, "left out "+plan.leftOut.String())
+			return
+		}
+		yield("", &cautionError{plan.leftOut})
 	}
 }
 
@@ -89,7 +91,7 @@ func (c *Client) RetryAllCounting(ctx context.Context, f Filter, counts *Retried
 //
 // It serves farm's own tools, and other programs do not need it.
 func (c *Client) Detach(ctx context.Context, id string) error {
-	_, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_Detach{Detach: &api.Detach{Id: id}}}, false)
+	_, err := c.do(ctx, &api.Call{Op: &api.Call_Detach{Detach: &api.Detach{Id: id}}})
 	if err != nil {
 		return fmt.Errorf("detach from %s: %w", id, err)
 	}
@@ -103,27 +105,27 @@ func markDetached(ctx context.Context, msg *api.Submit) {
 	msg.Detached = kinds.ReceiverOf(msg.Work.Call) != "" && !msg.Awaited
 }
 
-// hearTimeout limits the time for which reportHeard delays a result.
-const hearTimeout = 5 * time.Second
+// reportHeardTimeout limits the time for which reportHeard delays a result.
+const reportHeardTimeout = 5 * time.Second
 
-// needsHearing reports whether the farm assumes that nobody has seen the failure of a task, until a
-// client reports otherwise. The tasks of a job are exempt: their map has declared at their
+// mustReportHeard reports whether the farm assumes that nobody has seen the failure of a task,
+// until a client reports otherwise. The tasks of a job are exempt: their map has declared at their
 // submission whether it waits.
-func needsHearing(t *api.Task) bool {
+func mustReportHeard(t *api.Task) bool {
 	isUnheard := State(t.GetState()) == Failed && !t.GetHeard()
 	return isUnheard && t.GetJob() == "" && source.Named(t.GetSource()).NeedsHearing()
 }
 
 // reportHeard tells the farm that this client has got a failure which the farm takes for unheard.
 func (c *Client) reportHeard(ctx context.Context, t *api.Task) {
-	if !needsHearing(t) {
+	if !mustReportHeard(t) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, hearTimeout)
+	ctx, cancel := context.WithTimeout(ctx, reportHeardTimeout)
 	defer cancel()
-	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_Hear{Hear: &api.Hear{Id: t.Id, Order: t.Order}}}, false)
+	r, err := c.do(ctx, &api.Call{Op: &api.Call_Hear{Hear: &api.Hear{Id: t.Id, Order: t.Order}}})
 	t.Heard = r.GetTask().GetHeard()
 	if err != nil && !errors.Is(err, ErrDenied) { // a token that only reads cannot repeat the work
-		tellOrWarn(ctx, "the farm may not know that this client has seen the failure: %v", err)
+		warnUser(ctx, "the farm may not know that this client has seen the failure: %v", err)
 	}
 }

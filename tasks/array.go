@@ -19,15 +19,15 @@ import (
 // the error is ErrInvalid, and no namespace changes. While the farm has nodes of release 0.11, an
 // existing variable must have the type of the array.
 func (v *View) SetArray(ctx context.Context, key string, array any) error {
-	x, err := encodeArray(reflect.ValueOf(array))
+	sent, err := encodeArray(reflect.ValueOf(array))
 	if err == nil {
 		err = v.checkOldFarm(ctx, key, array)
 	}
 	if err != nil {
 		return err
 	}
-	x.isShared = len(v.names) > 1 // all namespaces get the same value
-	return v.setArrays(ctx, key, func(int) *sentValue { return x })
+	sent.isShared = len(v.names) > 1 // all namespaces get the same value
+	return v.setArrays(ctx, key, func(int) *sentValue { return sent })
 }
 
 // ScatterArray is like [Var.Scatter] for a slice, with the rules of [View.SetArray].
@@ -51,7 +51,7 @@ func (v *View) ScatterArray(ctx context.Context, key string, list any) error {
 //
 // It serves farm's own tools. Other programs have a [Var].
 func (n *Namespace) SetArrayAs(ctx context.Context, request, key string, array any) error {
-	x, err := encodeArray(reflect.ValueOf(array))
+	sent, err := encodeArray(reflect.ValueOf(array))
 	if err == nil {
 		err = n.c.View(n.name).checkOldFarm(ctx, key, array)
 	}
@@ -59,38 +59,41 @@ func (n *Namespace) SetArrayAs(ctx context.Context, request, key string, array a
 	case err != nil:
 		return err
 	case request == "":
-		return n.setValue(ctx, key, x, &api.SetKey{})
+		return n.setValue(ctx, key, sent, &api.SetKey{})
 	}
-	return n.setAs(ctx, request, key, x)
+	return n.setAs(ctx, request, key, sent)
 }
 
+// encodeArray encodes an array for a strict set, in which each number must fit the variable's type
+// exactly.
 func encodeArray(array reflect.Value) (*sentValue, error) {
-	x, err := encode(array, gotypes.Exact)
+	sent, err := encode(array, gotypes.Exact)
 	if err == nil {
-		x.strict = true // each number must fit the variable's type exactly
+		sent.strict = true
 	}
-	return x, err
+	return sent, err
 }
 
 // checkOldFarm refuses a variable of another type than the array if a node of release 0.11 may
 // convert it. Such a node rounds the numbers, or gives the variable another type.
 func (v *View) checkOldFarm(ctx context.Context, key string, array any) error {
-	// From preparedLevel on, no node of release 0.11 remains.
+	// From the feature level preparedLevel on, no node of release 0.11 remains.
 	if level, err := v.c.conn.Level(ctx); err != nil || level >= preparedLevel {
 		return err
 	}
 	if s, err := v.c.Status(ctx); err == nil && s.Level >= preparedLevel { // it has risen since the client has connected
 		return nil
 	}
-	given, aliases := fmt.Sprintf("%T", array), strings.NewReplacer("byte", "uint8", "rune", "int32")
+	arrayType := fmt.Sprintf("%T", array)
+	aliases := strings.NewReplacer("byte", "uint8", "rune", "int32")
 	return v.c.View(v.names...).Scan(ctx, ScanOptions{Variables: []string{key}, Pages: true, Repeatable: true}, func(s *Scan) error {
 		for row, err := range s.Types(ctx) {
 			if err != nil {
 				return err
 			}
-			if x := row.Values[0]; x.Err == nil && aliases.Replace(x.Type) != given { // the set reports the other errors
+			if variable := row.Values[0]; variable.Err == nil && aliases.Replace(variable.Type) != arrayType { // the set reports the other errors
 				return fmt.Errorf("nothing was set: %w: %s in %s is a %s, and nodes of release 0.11 cannot convert a %s exactly; upgrade them, or %s",
-					ErrInvalid, key, row.Namespace, x.Type, given, otherTypeAdvice(key))
+					ErrInvalid, key, row.Namespace, variable.Type, arrayType, otherTypeAdvice(key))
 			}
 		}
 		return nil
@@ -101,9 +104,9 @@ func otherTypeAdvice(key string) string {
 	return fmt.Sprintf(`give the array the type of the variable, or delete that variable first with "farm remove NS %s"`, key)
 }
 
-// nothingSet returns the first cause in the error of a view, because the other namespaces have not
-// failed themselves.
-func nothingSet(err error) error {
+// nothingSetError returns the first cause in the error of a view, because the other namespaces have
+// not failed themselves.
+func nothingSetError(err error) error {
 	if e, ok := errors.AsType[*NamespaceError](err); ok {
 		return fmt.Errorf("nothing was set: %w", e.Err)
 	}
@@ -113,13 +116,14 @@ func nothingSet(err error) error {
 // setArrays sets a variable in each namespace of the view. It first converts all arrays to the
 // types of the existing variables, so that a number that does not fit leaves every namespace
 // unchanged.
-func (v *View) setArrays(ctx context.Context, key string, array func(i int) *sentValue) error {
+func (v *View) setArrays(ctx context.Context, key string, arrayOf func(i int) *sentValue) error {
 	err := v.each(func(i int, n *Namespace) error {
-		x, q := array(i), &api.SetKey{}
-		x.describe(q, n.name, key)
-		f, err := n.askForm(ctx, x, q) // the type and encoding that the existing variable requires
+		sent := arrayOf(i)
+		q := &api.SetKey{}
+		sent.fillRequest(q, n.name, key)
+		wantedForm, err := n.askForm(ctx, sent, q) // the type and encoding that the existing variable requires
 		if err == nil {
-			_, err = x.prepare(f)
+			_, err = sent.prepare(wantedForm)
 		}
 		// A value that only the leader can convert is checked when it is set.
 		if err == nil || errors.Is(err, form.ErrNeedsLeader) {
@@ -131,7 +135,7 @@ func (v *View) setArrays(ctx context.Context, key string, array func(i int) *sen
 		return n.setError(key, valueError(err))
 	})
 	if err != nil {
-		return nothingSet(err)
+		return nothingSetError(err)
 	}
-	return v.setEach(ctx, key, array)
+	return v.setEach(ctx, key, arrayOf)
 }

@@ -16,6 +16,10 @@ import (
 
 // The attachments of a task are its program and its shared files. This file submits tasks that have
 // them: it hashes the attachments, and uploads those that the farm lacks.
+//
+// An earlier call with the last release of farm can have created the same task, but has then built
+// other bytes from the same source. So after a conflict, a submission is repeated with the program
+// as that release builds it.
 
 // MaxBundle is a size in bytes that farm always accepts for the shared files of a program or
 // command together, for the files of one input, and for the files that one task creates. The limit
@@ -42,17 +46,19 @@ type Transfers struct {
 // Transfers returns the present counts, for example for a progress bar. It makes no request.
 func (c *Client) Transfers() (t Transfers) { return Transfers(c.farm.Payload.Counts()) }
 
+// content describes what must travel with the task as its attachments.
 func (t *Task) content() payload.Content {
-	f := payload.Content{Program: t.Program.payload(), Shared: t.Shared, Files: t.Files, Grants: t.Grants, Stored: t.shared}
+	content := payload.Content{Program: t.Program.payload(), Shared: t.Shared, Files: t.Files, Grants: t.Grants, Stored: t.shared}
 	if t.arguments != nil {
-		f.Arguments = t.arguments.large
+		content.Arguments = t.arguments.large
 	}
+	// The executables that a command names by relative paths travel too.
 	if t.Shell || t.Bash {
-		f.Scripted, _ = payload.ScriptPrograms(t.Command)
+		content.Scripted, _ = payload.ScriptPrograms(t.Command)
 	} else if len(t.Command) > 0 && payload.Travels(t.Command[0]) {
-		f.Command = t.Command[0]
+		content.Command = t.Command[0]
 	}
-	return f
+	return content
 }
 
 // attach adds the attachments of a program or command to its submission.
@@ -69,68 +75,77 @@ func (c *Client) attach(ctx context.Context, t *Task, msg *api.Submit) (payload.
 	// The task of a schedule has no ID, and must stay the same when a checkout changes the times of
 	// its files.
 	content.Attributes = msg.Id != ""
-	a, err := content.Attachments(ctx)
-	a.AddTo(msg)
-	return a, err
+	attachments, err := content.Attachments(ctx)
+	attachments.AddTo(msg)
+	return attachments, err
 }
 
-// doTask makes a call that contains msg, the submission of t.
-func (c *Client) doTask(ctx context.Context, t *Task, msg *api.Submit, call *api.Call) (*api.Reply, error) {
+// sendSubmission makes a call that contains msg, the submission of t.
+func (c *Client) sendSubmission(ctx context.Context, t *Task, msg *api.Submit, call *api.Call) (*api.Reply, error) {
 	// Cells and handlers state no kind, and have no attachments.
 	if msg.Kind == "" {
 		return c.conn.Do(ctx, call, msg.Wait)
 	}
-	a, err := c.attach(ctx, t, msg)
+	attachments, err := c.attach(ctx, t, msg)
 	if err != nil {
 		return nil, err
 	}
-	return c.doProgram(ctx, t.Program.payload(), a, msg, call)
+	return c.doWithAttachments(ctx, t.Program.payload(), attachments, msg, call)
 }
 
-// doProgram makes a call that contains a submission with attachments. The program can be nil. If
-// the task exists with the program as the last release has built it, the call is repeated with
-// that.
-func (c *Client) doProgram(ctx context.Context, p *payload.Program, a payload.Attachments, msg *api.Submit, call *api.Call) (r *api.Reply, err error) {
-	err = p.OrReleased(ctx, func(p *payload.Program) (err error) {
-		sent := a.With(p)
+// doWithAttachments makes a call that contains a submission with attachments. The program can be
+// nil. If the task exists with the program as the last release has built it, the call is repeated
+// with that.
+func (c *Client) doWithAttachments(ctx context.Context, program *payload.Program, attachments payload.Attachments, msg *api.Submit, call *api.Call) (r *api.Reply, err error) {
+	err = program.OrReleased(ctx, func(program *payload.Program) (err error) {
+		sent := attachments.With(program)
 		msg.Attached = sent.Message
 		r, err = c.farm.Payload.Do(ctx, call, sent.Parcels)
 		return err
 	})
 	if err == nil {
-		a.RecordSent(msg.Id)
+		attachments.RecordSent(msg.Id)
 	}
 	return r, err
 }
 
-// doTasks makes the calls that submit the tasks of list, in their order. Neighbours with the same
-// attachments travel together.
-func (c *Client) doTasks(ctx context.Context, list []Task, calls []*api.Call, each func(i int, r *api.Reply)) error {
-	attached := func(i int) bool { return calls[i].GetSubmit().Kind != "" }
-	for from, to := 0, 0; from < len(list); from = to {
-		// Advance to the first task with other attachments.
-		for to++; to < len(list) && attached(to) == attached(from) && (!attached(to) || list[to].content().Same(list[from].content())); to++ {
+// sendSubmissions makes the calls that submit the tasks of a list, in their order. Consecutive
+// tasks with the same attachments form a batch, and travel together.
+func (c *Client) sendSubmissions(ctx context.Context, list []Task, calls []*api.Call, onReply func(i int, r *api.Reply)) error {
+	hasAttachments := func(i int) bool { return calls[i].GetSubmit().Kind != "" }
+	sameAttachments := func(i, j int) bool {
+		if hasAttachments(i) != hasAttachments(j) {
+			return false
 		}
-		run, answered := calls[from:to], func(i int, r *api.Reply) { each(from+i, r) }
+		return !hasAttachments(i) || list[i].content().Same(list[j].content())
+	}
+	for from := 0; from < len(list); {
+		to := from + 1
+		for to < len(list) && sameAttachments(to, from) {
+			to++
+		}
+		batch, offset := calls[from:to], from
+		onBatchReply := func(i int, r *api.Reply) { onReply(offset+i, r) }
 		var err error
-		if attached(from) {
-			err = c.doNeighbours(ctx, &list[from], run, answered)
+		if hasAttachments(from) {
+			err = c.doWithSameAttachments(ctx, &list[from], batch, onBatchReply)
 		} else {
-			err = c.conn.DoAll(ctx, run, answered)
+			err = c.conn.DoAll(ctx, batch, onBatchReply)
 		}
 		switch {
-		case err != nil && len(run) < len(calls):
+		case err != nil && len(batch) < len(calls):
 			return fmt.Errorf("from task %d on: %w", from, err)
 		case err != nil:
 			return err
 		}
+		from = to
 	}
 	return nil
 }
 
-// doNeighbours submits tasks that all have the attachments of the first one.
-func (c *Client) doNeighbours(ctx context.Context, first *Task, calls []*api.Call, each func(i int, r *api.Reply)) error {
-	a, err := c.attach(ctx, first, calls[0].GetSubmit())
+// doWithSameAttachments submits tasks that all have the attachments of the first one.
+func (c *Client) doWithSameAttachments(ctx context.Context, first *Task, calls []*api.Call, onReply func(i int, r *api.Reply)) error {
+	attachments, err := c.attach(ctx, first, calls[0].GetSubmit())
 	if err != nil {
 		return err
 	}
@@ -139,41 +154,42 @@ func (c *Client) doNeighbours(ctx context.Context, first *Task, calls []*api.Cal
 			return err
 		}
 		check.FitCall(ctx, first.Program.payload(), call.GetSubmit().Work)
-		a.AddTo(call.GetSubmit())
+		attachments.AddTo(call.GetSubmit())
 	}
-	return c.doAllProgram(ctx, first.Program.payload(), a, calls, each)
+	return c.doAllWithAttachments(ctx, first.Program.payload(), attachments, calls, onReply)
 }
 
-// doAllProgram is like doProgram for many submissions. After a conflict, only the submissions that
-// conflict with existing tasks get the program as the last release has built it.
-func (c *Client) doAllProgram(ctx context.Context, p *payload.Program, a payload.Attachments, calls []*api.Call, each func(i int, r *api.Reply)) error {
-	return p.OrReleased(ctx, func(tried *payload.Program) error {
-		if tried != p { // the second try, with the last release's program
-			earlier := a.With(tried).Message
+// doAllWithAttachments is like doWithAttachments for many submissions. After a conflict, only the
+// submissions that conflict with existing tasks get the program as the last release has built it.
+func (c *Client) doAllWithAttachments(ctx context.Context, program *payload.Program, attachments payload.Attachments, calls []*api.Call, onReply func(i int, r *api.Reply)) error {
+	return program.OrReleased(ctx, func(tried *payload.Program) error {
+		if tried != program { // the second try, with the last release's program
+			released := attachments.With(tried).Message
 			for _, call := range calls {
 				if _, err := c.Get(ctx, call.GetSubmit().Id); err == nil && !c.hasTask(ctx, call) {
-					call.GetSubmit().Attached = earlier
+					call.GetSubmit().Attached = released
 				}
 			}
 		}
-		return c.farm.Payload.DoAll(ctx, calls, a.Parcels, each)
+		return c.farm.Payload.DoAll(ctx, calls, attachments.Parcels, onReply)
 	})
 }
 
-// hasTask reports whether the existing task with the ID of a submission does the same work.
+// hasTask reports whether the existing task with the ID of a submission does the same work. It
+// repeats the submission, which the farm refuses if the work differs.
 func (c *Client) hasTask(ctx context.Context, call *api.Call) bool {
-	_, err := c.conn.Do(ctx, proto.CloneOf(call), false)
+	_, err := c.do(ctx, proto.CloneOf(call))
 	return err == nil
 }
 
 // runAttachedAsync is RunAsync for a program or command.
 func (c *Client) runAttachedAsync(ctx context.Context, t *Task, msg *api.Submit, done func(*Info, error)) error {
-	a, err := c.attach(ctx, t, msg)
+	attachments, err := c.attach(ctx, t, msg)
 	if err != nil {
 		return err
 	}
 	go func() {
-		r, err := c.doProgram(ctx, t.Program.payload(), a, msg, conn.SubmitCall(ctx, msg))
+		r, err := c.doWithAttachments(ctx, t.Program.payload(), attachments, msg, conn.SubmitCall(ctx, msg))
 		if err == nil {
 			err = checkKeyOwner(msg, r.GetTask())
 		}

@@ -49,7 +49,7 @@ type Attempt struct {
 // test calls a handler directly, it returns an empty Attempt that ignores output and progress. It
 // never returns nil.
 func FromContext(ctx context.Context) *Attempt {
-	if a, ok := ctx.Value(attemptContext{}).(*Attempt); ok {
+	if a, ok := ctx.Value(attemptKey{}).(*Attempt); ok {
 		return a
 	}
 	return &Attempt{}
@@ -59,20 +59,20 @@ func FromContext(ctx context.Context) *Attempt {
 const (
 	maxKeptOutput   = 64 << 10 // greatest size of an attempt's stored output, in bytes
 	maxProgressText = 256      // greatest size of Progress.Message, in bytes
-	// maxPiece is the greatest size of the output in one message to those who watch the task, in
-	// bytes.
-	maxPiece = 16 << 10
+	// maxOutputPiece is the greatest size of the output in one message to those who watch the task,
+	// in bytes.
+	maxOutputPiece = 16 << 10
 )
 
 // liveAttempt connects an Attempt to its worker.
 type liveAttempt struct {
-	attempt  Attempt // the Attempt itself
-	client   *Client
-	agent    *agent.Agent
-	tracked  *attempts.Attempt // the attempt as the agent knows it
-	lastBeat atomic.Int64      // time of the last sign of life, in Unix nanoseconds
-	skipped  atomic.Int64      // nanoseconds that have passed only on the clock of a test, see runner.Skip
-	failing  atomic.Bool       // the function from OnLastFailure has begun
+	attempt       Attempt // the Attempt itself
+	client        *Client
+	agent         *agent.Agent
+	tracked       *attempts.Attempt // the attempt as the agent knows it
+	lastBeat      atomic.Int64      // time of the last sign of life, in Unix nanoseconds
+	skipped       atomic.Int64      // nanoseconds that have passed only on the clock of a test, see runner.Skip
+	inLastFailure atomic.Bool       // the function from OnLastFailure has begun
 
 	mu           sync.Mutex
 	output       bytes.Buffer // printed output, up to maxKeptOutput
@@ -82,18 +82,21 @@ type liveAttempt struct {
 	submits      []*api.Submit // tasks that the handler has submitted
 	submitBytes  int           // size of submits in bytes
 	tx           *Tx           // nil before the first call of Attempt.Tx
-	over         bool          // the attempt has been reported, so it can submit nothing more
+	isReported   bool          // the attempt has been reported, so it can submit nothing more
 }
 
 // newAttempt returns the Attempt for the handler of a new attempt.
-func newAttempt(a *assignment, c *Client, g *agent.Agent) *Attempt {
-	l := &liveAttempt{client: c, agent: g, tracked: a.Attempt}
-	l.lastBeat.Store(a.Started.UnixNano())
-	l.attempt = Attempt{Task: a.Task, Number: int(a.Number), Job: a.Assign.Job, Handler: a.Work.GetHandler(), Args: a.Work.GetArgs(),
-		Last: a.Assign.Last, Scheduled: taskopts.ScheduledFor(a.Task, a.Assign.RunAt), live: l}
-	grant := g.Granted(a.Attempt)
-	l.attempt.CPUs, l.attempt.Memory, l.attempt.Resources = int(grant.CPUs), grant.Memory, grant.CloneUnits()
-	return &l.attempt
+func newAttempt(a *assignment, c *Client, workerAgent *agent.Agent) *Attempt {
+	live := &liveAttempt{client: c, agent: workerAgent, tracked: a.Attempt}
+	live.lastBeat.Store(a.Started.UnixNano())
+	grant := workerAgent.Granted(a.Attempt)
+	live.attempt = Attempt{
+		Task: a.Task, Number: int(a.Number), Job: a.Assign.Job, Handler: a.Work.GetHandler(), Args: a.Work.GetArgs(),
+		Last: a.Assign.Last, Scheduled: taskopts.ScheduledFor(a.Task, a.Assign.RunAt),
+		CPUs: int(grant.CPUs), Memory: grant.Memory, Resources: grant.CloneUnits(),
+		live: live,
+	}
+	return &live.attempt
 }
 
 // Submit submits a task together with the success of this one, and returns its ID. farm creates the
@@ -113,51 +116,52 @@ func newAttempt(a *assignment, c *Client, g *agent.Agent) *Attempt {
 // submit up to 500 tasks of 1 MiB together. Errors include ErrInvalid, ErrLimit, and ErrClosed if
 // the attempt is over or does not belong to a worker.
 func (a *Attempt) Submit(t Task) (id string, err error) {
-	l := a.live
-	if l == nil {
+	live := a.live
+	if live == nil {
 		return "", fmt.Errorf("submit: %w: the attempt does not belong to a worker", ErrClosed)
 	}
-	if err := l.refuseIfFailing("submit a task"); err != nil {
+	if err := live.refuseIfFailing("submit a task"); err != nil {
 		return "", fmt.Errorf("submit: %w", err)
 	}
 	a.Beat()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	derived := t.ID == ""
-	if derived {
+	live.mu.Lock()
+	defer live.mu.Unlock()
+	hasDerivedID := t.ID == ""
+	if hasDerivedID {
 		// SubtaskBase, if set, replaces the task's ID in the IDs of its subtasks.
-		t.ID = taskopts.ChildID(cmp.Or(l.tracked.Assign.SubtaskBase, a.Task), len(l.submits)+1)
+		t.ID = taskopts.ChildID(cmp.Or(live.tracked.Assign.SubtaskBase, a.Task), len(live.submits)+1)
 	}
-	// A program or command: the uploads of its files could expire before the attempt ends.
-	if k := t.kind(); k.Right == kinds.ByAllowance && !t.callsDeployment() {
-		return "", fmt.Errorf("submit %s: %w: an attempt of a handler cannot submit a %s: use Client.Submit with a token that allows %s", t.ID, ErrInvalid, k.Name, k.Name.Plural())
+	// Programs and commands, the kinds that need an allowance, are refused, because the uploads of
+	// their files could expire before the attempt ends.
+	if kind := t.kind(); kind.Right == kinds.ByAllowance && !t.callsDeployment() {
+		return "", fmt.Errorf("submit %s: %w: an attempt of a handler cannot submit a %s: use Client.Submit with a token that allows %s", t.ID, ErrInvalid, kind.Name, kind.Name.Plural())
 	}
 	if err := t.inlineArguments(); err != nil {
 		return "", fmt.Errorf("submit %s: %w", t.ID, err)
 	}
 	t.Delay = taskopts.SubtaskDelay(t.Delay)
-	m, err := t.request(false)
+	msg, err := t.request(false /* wait */)
 	if err != nil {
 		return "", fmt.Errorf("submit %s: %w", t.ID, err)
 	}
-	if err := text.Check(m); err != nil {
+	if err := text.Check(msg); err != nil {
 		return "", fmt.Errorf("submit %s: %w: %w", t.ID, ErrInvalid, err)
 	}
-	size := proto.Size(m)
+	size := proto.Size(msg)
 	switch {
-	case l.over:
+	case live.isReported:
 		return "", fmt.Errorf("submit %s: %w: the attempt is over", t.ID, ErrClosed)
-	case !derived && !names.ID.Valid(t.ID):
+	case !hasDerivedID && !names.ID.Valid(t.ID):
 		return "", fmt.Errorf("submit: %w: %w", ErrInvalid, names.ID.Check("task ID", t.ID))
 	case t.Job != "" && t.Job != a.Job:
 		return "", fmt.Errorf("submit %s: %w: its job %s is not the job of the submitting task", t.ID, ErrInvalid, t.Job)
-	case len(l.submits) == taskopts.MaxSubmissions:
+	case len(live.submits) == taskopts.MaxSubmissions:
 		return "", fmt.Errorf("submit %s: %w: one attempt can submit at most %d tasks", t.ID, ErrLimit, taskopts.MaxSubmissions)
-	case l.submitBytes+size > taskopts.MaxSubmissionBytes:
+	case live.submitBytes+size > taskopts.MaxSubmissionBytes:
 		return "", fmt.Errorf("submit %s: %w: the tasks that one attempt submits can have at most %d bytes together", t.ID, ErrLimit, taskopts.MaxSubmissionBytes)
 	}
-	l.submits = append(l.submits, m)
-	l.submitBytes += size
+	live.submits = append(live.submits, msg)
+	live.submitBytes += size
 	return t.ID, nil
 }
 
@@ -191,28 +195,28 @@ func (a *Attempt) Result(ctx context.Context, id string, v any) error {
 	if a.live == nil {
 		return fmt.Errorf("result of %s: %w: the attempt does not belong to a worker", id, ErrClosed)
 	}
-	i, err := a.live.client.Get(ctx, id)
+	info, err := a.live.client.Get(ctx, id)
 	if err != nil {
 		return err
 	}
-	if !i.State.Final() {
-		return fmt.Errorf("result of %s: %w: the task is %s", id, ErrConflict, i.State)
+	if !info.State.Final() {
+		return fmt.Errorf("result of %s: %w: the task is %s", id, ErrConflict, info.State)
 	}
-	// Before Wait, which would tell the farm that a client has seen the failure.
-	if err := i.Err(); err != nil {
+	// Return a failure before calling Wait, which would tell the farm that a client has seen it.
+	if err := info.Err(); err != nil {
 		return err
 	}
-	if i, err = a.live.client.Wait(ctx, id); err != nil { // Wait also fetches a large result
+	if info, err = a.live.client.Wait(ctx, id); err != nil { // Wait also fetches a large result
 		return err
 	}
-	return i.Decode(v)
+	return info.Decode(v)
 }
 
 // takeSubmits returns the submitted tasks. After it, the attempt can submit nothing more.
 func (l *liveAttempt) takeSubmits() []*api.Submit {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.over = true
+	l.isReported = true
 	return l.submits
 }
 
@@ -227,36 +231,36 @@ func (a *Attempt) Log(format string, args ...any) {
 // logAndKeep is like Log for a line that the task must keep. If the output is full, the line
 // replaces its end.
 func (a *Attempt) logAndKeep(line string) {
-	if l := a.live; l != nil {
-		l.mu.Lock()
-		if keep := max(maxKeptOutput-len(line+"\n"), 0); l.output.Len() > keep {
-			l.output.Truncate(keep)
-			l.truncated = true
+	if live := a.live; live != nil {
+		live.mu.Lock()
+		if keep := max(maxKeptOutput-len(line+"\n"), 0); live.output.Len() > keep {
+			live.output.Truncate(keep)
+			live.truncated = true
 		}
-		l.mu.Unlock()
+		live.mu.Unlock()
 	}
 	a.Log("%s", line)
 }
 
 // Write prints to the output of the task, like Log. It never fails.
 func (a *Attempt) Write(p []byte) (int, error) {
-	l := a.live
-	if l == nil {
+	live := a.live
+	if live == nil {
 		return len(p), nil
 	}
 	a.Beat()
-	l.mu.Lock()
-	remaining := maxKeptOutput - l.output.Len()
-	l.output.Write(p[:min(remaining, len(p))])
-	l.truncated = l.truncated || len(p) > remaining
-	at := l.printedBytes
-	l.printedBytes += uint64(len(p))
-	l.mu.Unlock()
+	live.mu.Lock()
+	remaining := maxKeptOutput - live.output.Len()
+	live.output.Write(p[:min(remaining, len(p))])
+	live.truncated = live.truncated || len(p) > remaining
+	offset := live.printedBytes
+	live.printedBytes += uint64(len(p))
+	live.mu.Unlock()
 	for rest := p; len(rest) > 0; {
-		n := min(len(rest), maxPiece)
-		// At is the offset plus 1.
-		l.agent.Output(&api.Output{Task: a.Task, Attempt: uint32(a.Number), At: at + 1, Data: bytes.Clone(rest[:n])})
-		rest, at = rest[n:], at+uint64(n)
+		n := min(len(rest), maxOutputPiece)
+		// Positions in the output begin at 1.
+		live.agent.Output(&api.Output{Task: a.Task, Attempt: uint32(a.Number), At: offset + 1, Data: bytes.Clone(rest[:n])})
+		rest, offset = rest[n:], offset+uint64(n)
 	}
 	return len(p), nil
 }
@@ -277,12 +281,12 @@ func (a *Attempt) Progress(done, total int64, message string) {
 // Now returns the time of the farm, which decides about delays, schedules and [WaitForChange].
 // Unlike time.Now, it follows the clock of package taskstest. Outside a worker, it is time.Now.
 func (a *Attempt) Now() time.Time {
-	l := a.live
-	if l == nil || l.tracked.Assign.Now == 0 {
+	live := a.live
+	if live == nil || live.tracked.Assign.Now == 0 {
 		return time.Now()
 	}
 	// The farm's time at the assignment, plus the time that has passed since.
-	return time.Unix(0, l.tracked.Assign.Now+l.skipped.Load()).Add(time.Since(l.tracked.Arrived))
+	return time.Unix(0, live.tracked.Assign.Now+live.skipped.Load()).Add(time.Since(live.tracked.Arrived))
 }
 
 // Beat is a sign of life for StuckAfter.

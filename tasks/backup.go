@@ -29,14 +29,14 @@ func (c *Client) OpenBackup(ctx context.Context) (io.ReadCloser, error) {
 			return nil, err
 		}
 		for _, addr := range addrs {
-			r, failure := c.openBackup(ctx, addr)
+			r, openErr := c.openBackup(ctx, addr)
 			switch {
-			case failure == nil:
+			case openErr == nil:
 				return r, nil
-			case ctx.Err() != nil, errors.Is(failure, ErrDenied), errors.Is(failure, ErrClosed):
-				return nil, failure
+			case ctx.Err() != nil, errors.Is(openErr, ErrDenied), errors.Is(openErr, ErrClosed):
+				return nil, openErr
 			}
-			err = failure
+			err = openErr
 		}
 		if !errors.Is(err, ErrUnavailable) || time.Since(begun) > c.conn.Timeout() {
 			return nil, err
@@ -50,7 +50,7 @@ func (c *Client) OpenBackup(ctx context.Context) (io.ReadCloser, error) {
 //
 // It serves farm's own tools, and other programs do not need it.
 func (c *Client) ConfirmBackup(ctx context.Context, taken time.Time) error {
-	if _, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ConfirmBackup{ConfirmBackup: &api.ConfirmBackup{Taken: taken.UnixNano()}}}, false); err != nil {
+	if _, err := c.do(ctx, &api.Call{Op: &api.Call_ConfirmBackup{ConfirmBackup: &api.ConfirmBackup{Taken: taken.UnixNano()}}}); err != nil {
 		return fmt.Errorf("confirm a backup: %w", err)
 	}
 	return nil
@@ -60,7 +60,7 @@ func (c *Client) ConfirmBackup(ctx context.Context, taken time.Time) error {
 // Everything that has become due then happens, as after an outage. Paused queues and schedules stay
 // paused. Unpause needs the role admin, and does nothing if the farm is not paused.
 func (c *Client) Unpause(ctx context.Context) error {
-	if _, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_Unpause{Unpause: &api.Unpause{}}}, false); err != nil {
+	if _, err := c.do(ctx, &api.Call{Op: &api.Call_Unpause{Unpause: &api.Unpause{}}}); err != nil {
 		return fmt.Errorf("end the pause: %w", err)
 	}
 	return nil
@@ -69,7 +69,7 @@ func (c *Client) Unpause(ctx context.Context) error {
 // backupSources returns the addresses at which to ask for a backup. Followers come first, because
 // they have less work than the leader.
 func (c *Client) backupSources(ctx context.Context) (addrs []string, err error) {
-	r, err := c.conn.Do(ctx, &api.Call{Stale: true, Op: &api.Call_Status{Status: &api.GetStatus{}}}, false)
+	r, err := c.do(ctx, &api.Call{Stale: true, Op: &api.Call_Status{Status: &api.GetStatus{}}})
 	if err != nil {
 		return nil, err
 	}
@@ -107,14 +107,15 @@ func (c *Client) openBackup(ctx context.Context, addr string) (*backupReader, er
 	r.ctx, r.cancel = context.WithCancelCause(c.conn.WithCluster(ctx))
 	channel, err := c.conn.Dial(addr)
 	if err == nil {
-		detach := context.AfterFunc(c.conn.Context(), func() { r.cancel(ErrClosed) })
+		// Closing the client ends the reader, and the end of the reader closes its connection.
+		stopWatchingClient := context.AfterFunc(c.conn.Context(), func() { r.cancel(ErrClosed) })
 		context.AfterFunc(r.ctx, func() {
-			detach()
+			stopWatchingClient()
 			channel.Close()
 		})
 		r.stream, err = api.NewFarmClient(channel).Backup(r.ctx, &api.BackupRequest{})
 	}
-	r.err = r.explain(err)
+	r.err = r.convertError(err)
 	if r.err == nil {
 		r.receive()
 	}
@@ -125,15 +126,16 @@ func (c *Client) openBackup(ctx context.Context, addr string) (*backupReader, er
 	return r, nil
 }
 
+// receive reads the next piece into unread. It gives up if the node is silent for too long.
 func (r *backupReader) receive() {
 	silence := time.AfterFunc(r.timeout, func() { r.cancel(conn.ErrStalled) })
 	defer silence.Stop()
 	m, err := r.stream.Recv()
-	r.unread, r.err = m.GetData(), r.explain(err)
+	r.unread, r.err = m.GetData(), r.convertError(err)
 }
 
-// explain converts an error of the stream to an error of this package.
-func (r *backupReader) explain(err error) error {
+// convertError converts an error of the stream to an error of this package.
+func (r *backupReader) convertError(err error) error {
 	switch cause := context.Cause(r.ctx); {
 	case err == nil, errors.Is(err, io.EOF):
 		return err

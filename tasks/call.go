@@ -13,7 +13,8 @@ func Result[Out any](ctx context.Context, c *Client, id string) (out Out, err er
 	if err != nil {
 		return out, err
 	}
-	return out, info.Decode(&out)
+	err = info.Decode(&out)
+	return out, err
 }
 
 // setCall makes t a call of a handler.

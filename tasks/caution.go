@@ -21,7 +21,8 @@ import (
 // and with other records, so no index has them, and even a count must read the tasks.
 func (c *Client) searchWithoutCautions(ctx context.Context, q *api.SearchTasks) (*api.TaskList, error) {
 	if q.Count {
-		q.Count, q.List.Limit = false, maxPage
+		q.Count = false
+		q.List.Limit = maxPage
 	}
 	page, err := c.askIndex(ctx, q)
 	if err != nil || page == nil {
@@ -44,28 +45,31 @@ type retryPlan struct {
 	newest map[string]*parkedTask // the last submission with each unique key
 }
 
+// planRetry decides which of the parked tasks, those that have failed or were cancelled, run again.
 func planRetry(list []parkedTask, f *Filter) *retryPlan {
-	p := &retryPlan{chosen: map[string]*parkedTask{}, filter: f, newest: map[string]*parkedTask{}}
-	order, byID := dependenciesFirst(list), map[string]*parkedTask{}
+	plan := &retryPlan{chosen: map[string]*parkedTask{}, filter: f, newest: map[string]*parkedTask{}}
+	order := dependenciesFirst(list)
+	byID := map[string]*parkedTask{}
 	for i := range list {
-		t := &list[i]
-		byID[t.id] = t
-		if other := p.newest[t.unique]; other == nil || other.submitted <= t.submitted {
-			p.newest[t.unique] = t
+		task := &list[i]
+		byID[task.id] = task
+		if other := plan.newest[task.unique]; other == nil || other.submitted <= task.submitted {
+			plan.newest[task.unique] = task
 		}
 	}
 	for _, id := range order {
-		t := byID[id]
-		switch codes := p.objections(t); {
-		case t.final: // the farm would refuse it
-			p.final++
+		task := byID[id]
+		switch codes := plan.objections(task); {
+		case task.final: // the farm would refuse it
+			plan.final++
 		case len(codes) > 0:
-			p.leftOut.Add(codes)
+			plan.leftOut.Add(codes)
 		default:
-			p.ids, p.chosen[id] = append(p.ids, id), t
+			plan.ids = append(plan.ids, id)
+			plan.chosen[id] = task
 		}
 	}
-	return p
+	return plan
 }
 
 // objections returns the cautions that keep a task from its retry. The plan must already have
@@ -73,28 +77,29 @@ func planRetry(list []parkedTask, f *Filter) *retryPlan {
 //
 // A client that waits for the last task of a chain sees the failure of an earlier one. The last
 // task has never run, so the cautions of the earlier task decide for both.
-func (p *retryPlan) objections(t *parkedTask) []string {
+func (p *retryPlan) objections(task *parkedTask) []string {
 	isStrict := p.filter.WithoutCautions
-	// "farm job retry" repeats such tasks too, whatever their cautions.
-	if t.source == source.Job && !isStrict {
+	// The tasks of jobs are exempt, because "farm job retry" repeats them whatever their cautions.
+	if task.source == source.Job && !isStrict {
 		return nil
 	}
 	isChosen := func(id string) bool { return p.chosen[id] != nil }
 	// The farm refuses to retry a task whose dependency has failed, but this plan retries that
 	// dependency first.
-	followsDependency := slices.Contains(t.cautions, caution.Refused) && slices.ContainsFunc(t.after, isChosen)
+	followsDependency := slices.Contains(task.cautions, caution.Refused) && slices.ContainsFunc(task.after, isChosen)
 	// Drop the cautions that are no obstacle for this task.
-	return slices.DeleteFunc(slices.Clone(t.cautions), func(code string) bool {
+	return slices.DeleteFunc(slices.Clone(task.cautions), func(code string) bool {
 		switch {
 		case slices.Contains(p.filter.Accept, code):
 			return true
-		case code == caution.Refused: // nobody can accept it, and the farm's refusal has the reason
+		case code == caution.Refused:
+			// Nobody can accept this caution, so let the farm refuse the retry with its reason.
 			return followsDependency || !isStrict
 		case code == caution.Seen:
-			return followsDependency && !t.hasRun
+			return followsDependency && !task.hasRun
 		case code == caution.Unique:
 			// Only the newest task with an unused key runs again.
-			return t.keyIsUnused && p.newest[t.unique] == t && !isStrict
+			return task.keyIsUnused && p.newest[task.unique] == task && !isStrict
 		}
 		return false
 	})

@@ -9,10 +9,14 @@ import (
 	"farm/internal/work/kinds"
 )
 
+// The result of a cell arrives as JSON. If the JSON lacks something, such as unexported fields, the
+// farm also sends the exact value as a unit, which is farm's own binary encoding.
+
 // takeExact keeps unit, the value of a cell in farm's own encoding, from which Decode can restore
 // all of it. It also adds the unexported fields to the JSON in Value.
 func (i *Info) takeExact(unit []byte) {
-	i.exact, i.Value = unit, gotypes.CompleteJSON(unit, i.Value, valuejson.MarshalOptions{Result: true})
+	i.exact = unit
+	i.Value = gotypes.CompleteJSON(unit, i.Value, valuejson.MarshalOptions{Result: true})
 	if i.Shown == string(i.Value) { // Shown is set only if it differs from Value
 		i.Shown = ""
 	}
@@ -20,14 +24,15 @@ func (i *Info) takeExact(unit []byte) {
 
 // decodeValue is Decode for a task that has called no method.
 func (i *Info) decodeValue(v any) error {
-	switch {
-	case i.exact != nil: // the exact value is complete, even if the JSON is missing
-	case i.Missing != "":
-		return fmt.Errorf("%w: the result of task %s is missing: %s", ErrLimit, i.ID, i.Missing)
-	case i.Value == nil:
-		return fmt.Errorf("%w: task %s has no result", ErrNotFound, i.ID)
-	case i.Kind != string(kinds.Cell):
-		return plainjson.Unmarshal(i.Value, v)
+	if i.exact == nil { // an exact value would be complete, even if the JSON is missing
+		switch {
+		case i.Missing != "":
+			return fmt.Errorf("%w: the result of task %s is missing: %s", ErrLimit, i.ID, i.Missing)
+		case i.Value == nil:
+			return fmt.Errorf("%w: task %s has no result", ErrNotFound, i.ID)
+		case i.Kind != string(kinds.Cell):
+			return plainjson.Unmarshal(i.Value, v)
+		}
 	}
 	return decodeCellResult(i.ID, gotypes.CellResult{JSON: i.Value, Unit: i.exact, Shown: []byte(i.Shown)}, v)
 }
@@ -35,11 +40,11 @@ func (i *Info) decodeValue(v any) error {
 // Decode stores the result of the input in v, as [Info.Decode] does. So the result of a cell's
 // function arrives with the unexported fields that Value lacks. For an input without a result,
 // Decode returns the error of Err.
-func (x InputResult) Decode(v any) error {
-	if err := x.Err(); err != nil && x.exact == nil {
+func (r InputResult) Decode(v any) error {
+	if err := r.Err(); err != nil && r.exact == nil {
 		return err
 	}
-	return decodeCellResult(x.Task, gotypes.CellResult{JSON: x.Value, Unit: x.exact}, v)
+	return decodeCellResult(r.Task, gotypes.CellResult{JSON: r.Value, Unit: r.exact}, v)
 }
 
 func decodeCellResult(task string, r gotypes.CellResult, v any) error {

@@ -27,10 +27,10 @@ type ItemChange struct {
 // Changes returns the changes of each version in History, the newest first. Errors include
 // ErrNotFound.
 func (n *Namespace) Changes(ctx context.Context) ([]VersionChanges, error) {
-	if err := n.check(); err != nil {
+	if err := n.checkName(); err != nil {
 		return nil, err
 	}
-	r, err := n.c.conn.Do(ctx, &api.Call{Stale: n.stale, Op: &api.Call_ListChanges{ListChanges: &api.ListChanges{Namespace: n.name}}}, false)
+	r, err := n.c.do(ctx, &api.Call{Stale: n.stale, Op: &api.Call_ListChanges{ListChanges: &api.ListChanges{Namespace: n.name}}})
 	if err != nil {
 		return nil, fmt.Errorf("changes of %s: %w", n.name, err)
 	}

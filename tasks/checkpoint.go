@@ -14,6 +14,9 @@ import (
 // MaxCheckpoint is the greatest size of an encoded checkpoint, in bytes.
 const MaxCheckpoint = value.MaxCheckpointBytes
 
+// onlyInput is the index of a handler's one input. Each input of a task has its own checkpoint.
+const onlyInput = 0
+
 // SaveCheckpoint stores v, or the variable to which it points, as the progress of the task. It
 // returns when a majority of the nodes has the checkpoint on disk. Later attempts read it with
 // LoadCheckpoint, on any worker.
@@ -31,8 +34,8 @@ const MaxCheckpoint = value.MaxCheckpointBytes
 // once a second, and if the farm has no room. It returns ErrClosed outside a worker. After these
 // errors the previous checkpoint remains. If ctx ends first, the farm can have either one.
 func (a *Attempt) SaveCheckpoint(ctx context.Context, v any) error {
-	l := a.live
-	if l == nil {
+	live := a.live
+	if live == nil {
 		return fmt.Errorf("save checkpoint: %w: the attempt does not belong to a worker", ErrClosed)
 	}
 	a.Beat()
@@ -41,14 +44,13 @@ func (a *Attempt) SaveCheckpoint(ctx context.Context, v any) error {
 		return fmt.Errorf("save checkpoint: %w: %w", ErrLimit, err)
 	}
 	if err == nil {
-		err = l.checkRepeatable()
+		err = live.checkRepeatable()
 	}
 	if err != nil {
 		return fmt.Errorf("save checkpoint: %w: %w", ErrInvalid, err)
 	}
 	defer a.Beat()
-	// 0 is the index of the input, and a handler has only one.
-	if err := l.agent.SaveCheckpoint(ctx, l.tracked, 0, data); err != nil {
+	if err := live.agent.SaveCheckpoint(ctx, live.tracked, onlyInput, data); err != nil {
 		return fmt.Errorf("save checkpoint: %w", checkpointError(ctx, err))
 	}
 	return nil
@@ -63,12 +65,12 @@ func (a *Attempt) LoadCheckpoint(ctx context.Context, v any) (found bool, err er
 	if err := value.CheckCheckpointTarget(v); err != nil {
 		return false, fmt.Errorf("load checkpoint: %w: %w", ErrInvalid, err)
 	}
-	l := a.live
-	if l == nil {
+	live := a.live
+	if live == nil {
 		return false, nil
 	}
 	defer a.Beat()
-	data, err := l.agent.LoadCheckpoint(ctx, l.tracked, 0) // 0 is the index of the input
+	data, err := live.agent.LoadCheckpoint(ctx, live.tracked, onlyInput)
 	switch {
 	case err != nil:
 		return false, fmt.Errorf("load checkpoint: %w", checkpointError(ctx, err))
@@ -103,12 +105,12 @@ func (l *liveAttempt) checkRepeatable() error {
 
 // checkpointError converts an error of the agent.
 func checkpointError(ctx context.Context, err error) error {
-	switch e, refused := errors.AsType[*agent.CheckpointError](err); {
+	switch refusal, refused := errors.AsType[*agent.CheckpointError](err); {
 	case !refused: // the agent fails otherwise only when ctx ends
 		return conn.ContextError(ctx)
-	case e.Code == api.Code_CONFLICT:
-		return fmt.Errorf("%w: %s", ErrLost, e.Message)
+	case refusal.Code == api.Code_CONFLICT:
+		return fmt.Errorf("%w: %s", ErrLost, refusal.Message)
 	default:
-		return conn.ReplyError(&api.Error{Code: e.Code, Message: e.Message})
+		return conn.ReplyError(&api.Error{Code: refusal.Code, Message: refusal.Message})
 	}
 }

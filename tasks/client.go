@@ -45,7 +45,7 @@ type Options struct {
 // Client makes calls to a farm. It is safe for concurrent use. Close it after use.
 type Client struct {
 	conn *conn.Conn
-	farm record.Farm // has the same connection
+	farm record.Farm // reads tasks and jobs, and uploads attachments, over the same connection
 
 	stepCredit *semaphore.Weighted // limits the bytes that steps keep waiting, to maxWaitingBytes
 }
@@ -83,11 +83,11 @@ func (o Options) Dial(ctx context.Context, addrs ...string) (*Client, error) {
 	if err != nil {
 		return nil, conn.Invalid(err)
 	}
-	d, err := o.newDialer(addrs)
+	dialer, err := o.newDialer(addrs)
 	if err != nil {
 		return nil, err
 	}
-	opened, err := conn.Open(ctx, addrs, o.Timeout, d)
+	opened, err := conn.Open(ctx, addrs, o.Timeout, dialer)
 	if err != nil {
 		return nil, err
 	}
@@ -119,17 +119,17 @@ func (o Options) newDialer(addrs []string) (*conn.Dialer, error) {
 
 // validAddresses returns the addresses that are a valid host:port. If there are none, it returns
 // the error of the first address.
-func validAddresses(addrs []string) (out []string, err error) {
+func validAddresses(addrs []string) (valid []string, err error) {
 	for _, addr := range addrs {
 		addr = strings.TrimSpace(addr)
-		if why := checkAddress(addr); why == nil {
-			out = append(out, addr)
+		if addrErr := checkAddress(addr); addrErr == nil {
+			valid = append(valid, addr)
 		} else if err == nil {
-			err = why
+			err = addrErr
 		}
 	}
-	if len(out) > 0 {
-		return out, nil
+	if len(valid) > 0 {
+		return valid, nil
 	}
 	return nil, err
 }
@@ -152,6 +152,17 @@ func checkAddress(addr string) error {
 func (c *Client) Close() error {
 	c.conn.Close()
 	return nil
+}
+
+// do makes a call that a node can answer at once, and returns the reply.
+func (c *Client) do(ctx context.Context, call *api.Call) (*api.Reply, error) {
+	return c.conn.Do(ctx, call, false /* long */)
+}
+
+// doLong is like do for a call whose answer can take as long as a task runs. Only the time without
+// a usable node counts towards Options.Timeout.
+func (c *Client) doLong(ctx context.Context, call *api.Call) (*api.Reply, error) {
+	return c.conn.Do(ctx, call, true /* long */)
 }
 
 // Submitted is the handle of a submitted task.
@@ -195,19 +206,21 @@ func (c *Client) Submit(ctx context.Context, t Task) (*Submitted, error) {
 	if err != nil {
 		return nil, err
 	}
-	return submitted(c, msg, answer), nil
+	return newSubmitted(c, msg, answer), nil
 }
 
 // submit submits a task. The answer describes that task, or the one that already holds its unique
 // key.
 func (c *Client) submit(ctx context.Context, t *Task) (msg *api.Submit, answer *api.Task, err error) {
-	msg, err = t.request(false)
+	msg, err = t.request(false /* wait */)
 	if err != nil {
 		return nil, nil, err
 	}
 	markDetached(ctx, msg)
+	// A submission can linger: the farm then delays its answer for a limited time, so that the
+	// answer can have the outcome of a short task.
 	msg.Linger = int64(taskopts.Linger(ctx))
-	r, err := c.doTask(ctx, t, msg, conn.SubmitCall(ctx, msg))
+	r, err := c.sendSubmission(ctx, t, msg, conn.SubmitCall(ctx, msg))
 	if err != nil {
 		// The submission was waiting for the task's end, so the task may exist.
 		if msg.Linger > 0 && ctx.Err() != nil {
@@ -218,8 +231,8 @@ func (c *Client) submit(ctx context.Context, t *Task) (msg *api.Submit, answer *
 	return msg, r.GetTask(), nil
 }
 
-// submitted returns the handle for the answer to a submission.
-func submitted(c *Client, msg *api.Submit, answer *api.Task) *Submitted {
+// newSubmitted returns the handle for the answer to a submission.
+func newSubmitted(c *Client, msg *api.Submit, answer *api.Task) *Submitted {
 	// The task has ended while the submission waited, so the answer has its outcome.
 	if answer.GetLingered() {
 		return &Submitted{ID: msg.Id, c: c, ended: answer}
@@ -245,7 +258,7 @@ func submitted(c *Client, msg *api.Submit, answer *api.Task) *Submitted {
 func (c *Client) SubmitMany(ctx context.Context, list []Task) ([]*Submitted, error) {
 	calls := make([]*api.Call, len(list))
 	for i := range list {
-		msg, err := list[i].request(false)
+		msg, err := list[i].request(false /* wait */)
 		if err != nil {
 			return nil, fmt.Errorf("task %d: %w", i, err)
 		}
@@ -253,7 +266,7 @@ func (c *Client) SubmitMany(ctx context.Context, list []Task) ([]*Submitted, err
 		calls[i] = conn.SubmitCall(ctx, msg)
 	}
 	out := make([]*Submitted, len(list))
-	err := c.doTasks(ctx, list, calls, func(i int, r *api.Reply) { out[i] = submitted(c, calls[i].GetSubmit(), r.GetTask()) })
+	err := c.sendSubmissions(ctx, list, calls, func(i int, r *api.Reply) { out[i] = newSubmitted(c, calls[i].GetSubmit(), r.GetTask()) })
 	if err != nil {
 		return out, fmt.Errorf("submit: %w", err)
 	}
@@ -266,7 +279,7 @@ func (c *Client) SubmitMany(ctx context.Context, list []Task) ([]*Submitted, err
 // If another task holds the unique key, Run waits for that task and sets Info.Duplicate. But if the
 // two tasks differ in their Handler, the error is ErrConflict.
 func (c *Client) Run(ctx context.Context, t Task) (*Info, error) {
-	msg, err := t.request(true)
+	msg, err := t.request(true /* wait */)
 	if err != nil {
 		return nil, err
 	}
@@ -274,8 +287,8 @@ func (c *Client) Run(ctx context.Context, t Task) (*Info, error) {
 	if err := c.refuseIfHeld(ctx, t.Namespace); err != nil {
 		return nil, fmt.Errorf("run %s: %w", t.ID, err)
 	}
-	r, err := c.doTask(ctx, &t, msg, conn.SubmitCall(ctx, msg))
-	if err != nil && ctx.Err() != nil {
+	r, err := c.sendSubmission(ctx, &t, msg, conn.SubmitCall(ctx, msg))
+	if err != nil && ctx.Err() != nil { // the task may exist, and nobody waits for it any more
 		go taskopts.LeaveTask(ctx, msg.Id, t.Call, c.Detach)
 	}
 	if err == nil {
@@ -295,14 +308,14 @@ func (c *Client) Run(ctx context.Context, t Task) (*Info, error) {
 // Tasks that are in flight together can reach the farm in any order, as if goroutines had called
 // Run. If their order matters, use [Client.SubmitMany].
 func (c *Client) RunAsync(ctx context.Context, t Task, done func(*Info, error)) error {
-	msg, err := t.request(true)
+	msg, err := t.request(true /* wait */)
 	if err != nil {
 		return err
 	}
 	if msg.Kind != "" { // a program or command, which can have attachments
 		return c.runAttachedAsync(ctx, &t, msg, done)
 	}
-	_, err = c.conn.Start(ctx, conn.SubmitCall(ctx, msg), true, func(r *api.Reply, err error) {
+	_, err = c.conn.Start(ctx, conn.SubmitCall(ctx, msg), true /* long */, func(r *api.Reply, err error) {
 		if err == nil {
 			err = checkKeyOwner(msg, r.GetTask())
 		}
@@ -314,8 +327,9 @@ func (c *Client) RunAsync(ctx context.Context, t Task, done func(*Info, error)) 
 			info, err := c.finalResult(ctx, r.GetTask())
 			done(markDuplicate(msg, info), err)
 		}
+		// With Whole or LargeResult, the answer lacks a part that the client must download.
 		isLarge := r.GetTask().GetWhole() != nil || r.GetTask().GetLargeResult() != nil
-		if isLarge || needsHearing(r.GetTask()) {
+		if isLarge || mustReportHeard(r.GetTask()) {
 			go finish() // it makes further calls, whose replies this goroutine must receive
 			return
 		}
@@ -376,7 +390,7 @@ func (c *Client) Get(ctx context.Context, id string) (*Info, error) {
 // can still succeed before that; use Wait for its end. A finished task does not change. Cancel
 // returns the task's description after the request.
 func (c *Client) Cancel(ctx context.Context, id string) (*Info, error) {
-	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_Cancel{Cancel: &api.Cancel{Id: id}}}, false)
+	r, err := c.do(ctx, &api.Call{Op: &api.Call_Cancel{Cancel: &api.Cancel{Id: id}}})
 	if err != nil {
 		return nil, fmt.Errorf("cancel %s: %w", id, err)
 	}
@@ -391,7 +405,7 @@ func (c *Client) List(ctx context.Context, f Filter) ([]*Info, error) {
 		f.Limit = 100
 	}
 	var out []*Info
-	err := c.list(ctx, f, false, func(t *api.Task) bool {
+	err := c.list(ctx, f, false /* brief */, func(t *api.Task) bool {
 		out = append(out, newInfo(t))
 		return len(out) < f.Limit
 	})
@@ -403,7 +417,7 @@ func (c *Client) List(ctx context.Context, f Filter) ([]*Info, error) {
 
 // Status returns a description of the cluster.
 func (c *Client) Status(ctx context.Context) (*Status, error) {
-	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_Status{Status: &api.GetStatus{}}}, false)
+	r, err := c.do(ctx, &api.Call{Op: &api.Call_Status{Status: &api.GetStatus{}}})
 	if err != nil {
 		return nil, fmt.Errorf("status: %w", err)
 	}

@@ -15,6 +15,10 @@ import (
 	"farm/tasks/internal/payload"
 )
 
+// Programs and commands run as processes of their own, so their submissions have further fields:
+// arguments, an environment, grants and rules for created files. This file converts between these
+// fields of a Task and those of a submission.
+
 // CommandOutput returns the standard output of a command from its result. That result is a JSON
 // string if the output is text in UTF-8, and otherwise an object with the member "base64".
 func CommandOutput(result json.RawMessage) ([]byte, error) {
@@ -27,7 +31,7 @@ func CommandOutput(result json.RawMessage) ([]byte, error) {
 
 // addProcess adds to a submission the fields that only programs and commands have, except the
 // attachments.
-func (t *Task) addProcess(s *api.Submit, k *kinds.Kind) error {
+func (t *Task) addProcess(msg *api.Submit, kind *kinds.Kind) error {
 	if err := cmp.Or(t.checkProcess(), payload.CheckShell(t.Command, t.Shell, t.Bash)); err != nil {
 		return conn.Invalid(err)
 	}
@@ -35,29 +39,31 @@ func (t *Task) addProcess(s *api.Submit, k *kinds.Kind) error {
 	if err != nil {
 		return conn.Invalid(err)
 	}
-	s.Kind, s.Needs = k.Stated(), append(s.Needs, grants...)
-	slices.Sort(s.Needs)
+	msg.Kind = kind.Stated()
+	msg.Needs = append(msg.Needs, grants...)
+	slices.Sort(msg.Needs)
 	if t.KeepFailedFiles {
-		s.Needs = kinds.WithLevel(s.Needs, kinds.FailedFilesLevel)
+		msg.Needs = kinds.WithLevel(msg.Needs, kinds.FailedFilesLevel)
 	}
-	w := s.Work
-	// The files travel as attachments.
-	w.Files, w.KeepFiles, w.Argv = nil, t.KeepFiles || t.KeepFailedFiles, t.Argv
-	w.KeepFailedFiles = t.KeepFailedFiles
+	work := msg.Work
+	work.Files = nil // they travel as attachments
+	work.Argv = t.Argv
+	work.KeepFiles = t.KeepFiles || t.KeepFailedFiles
+	work.KeepFailedFiles = t.KeepFailedFiles
 	// Leftovers says what happens to the created files if the task has no KeepFiles.
-	s.Leftovers = api.LeftoversOf(s.Kind, !t.DiscardFiles)
-	if k.Name == kinds.Command {
-		if w.Argv, err = t.commandArgs(); err != nil {
+	msg.Leftovers = api.LeftoversOf(msg.Kind, !t.DiscardFiles)
+	if kind.Name == kinds.Command {
+		if work.Argv, err = t.commandArgs(); err != nil {
 			return conn.Invalid(err)
 		}
 		if !t.IgnoreExported {
-			w.Exported = shell.Line{Command: w.Argv, Env: t.Env}.Exported()
+			work.Exported = shell.Line{Command: work.Argv, Env: t.Env}.Exported()
 		}
 	}
-	if err := t.addMethod(s); err != nil {
+	if err := t.addMethod(msg); err != nil {
 		return conn.Invalid(err)
 	}
-	w.Env, err = payload.Environment(t.Env)
+	work.Env, err = payload.Environment(t.Env)
 	return err
 }
 
@@ -70,7 +76,7 @@ func (t *Task) checkProcess() error {
 		return errors.New("a task has either a Command, or a Program with its Argv")
 	case t.callsDeployment() && len(t.Shared)+len(t.Files) > 0:
 		return errors.New("a deployed method has the files of its deployment: deploy the files, or pass their content as an argument")
-	case t.Program == nil && !t.callsDeployment():
+	case t.Program == nil && !t.callsDeployment(): // a command; the later cases concern programs
 		return argv.Check(t.Command)
 	case t.Call != "" && len(t.Argv) > 0:
 		return errors.New("only the function main gets Argv: leave out Call, or use Inputs")
@@ -85,23 +91,25 @@ func (t *Task) checkProcess() error {
 }
 
 // readProcess is the reverse of addProcess. It also reads the attachments.
-func (t *Task) readProcess(s *api.Submit) {
-	w := s.GetWork()
-	switch kinds.Name(s.GetKind()) {
+func (t *Task) readProcess(msg *api.Submit) {
+	work := msg.GetWork()
+	switch kinds.Name(msg.GetKind()) {
 	case kinds.Program:
-		t.Program, t.Argv = storedProgram(s.GetAttached().GetProgram()), w.GetArgv()
-		if w.GetCall() != "" && len(s.Attached.GetProgram()) == 0 { // it calls a deployment
+		t.Program, t.Argv = storedProgram(msg.GetAttached().GetProgram()), work.GetArgv()
+		if work.GetCall() != "" && len(msg.Attached.GetProgram()) == 0 { // it calls a deployment
 			t.Program = nil
 		}
-		t.readArguments(s)
+		t.readArguments(msg)
 	case kinds.Command:
-		t.Command, t.Env = w.GetArgv(), payload.Variables(w.GetEnv())
+		t.Command, t.Env = work.GetArgv(), payload.Variables(work.GetEnv())
 	default:
 		return
 	}
-	t.KeepFiles, t.Grants, t.shared = w.GetKeepFiles(), grantsIn(s.GetNeeds()), s.GetAttached().GetShared()
+	t.Grants = grantsIn(msg.GetNeeds())
+	t.shared = msg.GetAttached().GetShared()
+	t.KeepFiles, t.KeepFailedFiles = work.GetKeepFiles(), work.GetKeepFailedFiles()
 	// DiscardFiles stays false for the task of a job, because the job decides about its files.
-	t.KeepFailedFiles, t.DiscardFiles = w.GetKeepFailedFiles(), !w.KeepsFiles() && s.Leftovers != api.Leftovers_LEFTOVERS_KEEP && s.Job == ""
+	t.DiscardFiles = !work.KeepsFiles() && msg.Leftovers != api.Leftovers_LEFTOVERS_KEEP && msg.Job == ""
 }
 
 // grantsIn returns the grants among the capabilities of a task or worker.

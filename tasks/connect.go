@@ -35,7 +35,7 @@ func (o Options) Connect(ctx context.Context) (*Client, error) {
 	if _, err := taskopts.EngineFromEnvironment(); err != nil { // before the wait for a local farm
 		return nil, conn.Invalid(err)
 	}
-	ctx = taskopts.FollowingEngine(ctx)
+	ctx = taskopts.FollowingEngine(ctx) // lets Dial apply FARM_ENGINE
 	if addrs := credential.OrLogin(os.Getenv("FARM_ADDR")); addrs != "" {
 		return o.Dial(ctx, strings.Split(addrs, ",")...)
 	}
@@ -47,7 +47,7 @@ func (o Options) Connect(ctx context.Context) (*Client, error) {
 	// keep the lock, because the command that has started the farm would wait for it.
 	defer datafolder.Unlock(claim)
 	c, err := o.Dial(ctx, local.Addrs...)
-	if own, _ := os.Hostname(); err != nil && local.Host != "" && local.Host != own {
+	if hostname, _ := os.Hostname(); err != nil && local.Host != "" && local.Host != hostname {
 		return nil, fmt.Errorf("the farm of this folder runs on the machine %s, so use it from there: %w", local.Host, err)
 	}
 	return c, err

@@ -17,8 +17,8 @@ func (expiredError) Error() string { return "the deadline of the task has passed
 
 func (expiredError) Unwrap() []error { return []error{ErrTimeout, ErrLost} }
 
-// attemptContext is the key of the Attempt in a handlerContext.
-type attemptContext struct{}
+// attemptKey is the key of the Attempt in a handlerContext.
+type attemptKey struct{}
 
 // handlerContext is the context of a handler. It has no timer for its deadline, because the worker
 // ends it then.
@@ -31,7 +31,7 @@ type handlerContext struct {
 	deadline time.Time
 
 	mu     sync.Mutex
-	parent expiry
+	parent expiringParent
 	inner  context.Context // nil before the first use
 	cancel context.CancelCauseFunc
 	cause  error // nil until the context ends
@@ -41,21 +41,21 @@ type handlerContext struct {
 func (c *handlerContext) Deadline() (time.Time, bool) { return c.deadline, true }
 
 // Done implements context.Context.
-func (c *handlerContext) Done() <-chan struct{} { return c.standard().Done() }
+func (c *handlerContext) Done() <-chan struct{} { return c.innerContext().Done() }
 
 // Err implements context.Context.
-func (c *handlerContext) Err() error { return c.standard().Err() }
+func (c *handlerContext) Err() error { return c.innerContext().Err() }
 
 // Value implements context.Context.
 func (c *handlerContext) Value(key any) any {
-	if key == (attemptContext{}) {
+	if key == (attemptKey{}) {
 		return c.attempt
 	}
-	return c.standard().Value(key)
+	return c.innerContext().Value(key)
 }
 
-// standard returns the inner context.
-func (c *handlerContext) standard() context.Context {
+// innerContext returns the inner context, and creates it at the first call.
+func (c *handlerContext) innerContext() context.Context {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.inner == nil {
@@ -78,19 +78,20 @@ func (c *handlerContext) end(cause error) {
 
 // passCause ends the inner context, if that exists and the cause is known. The caller must hold mu.
 func (c *handlerContext) passCause() {
-	switch {
-	case c.inner == nil || c.cause == nil:
-	case errors.Is(c.cause, ErrTimeout):
+	if c.inner == nil || c.cause == nil {
+		return
+	}
+	if errors.Is(c.cause, ErrTimeout) {
 		c.parent.expire(c.cause)
-	default:
+	} else {
 		c.cancel(c.cause)
 	}
 }
 
-// expiry is the parent of exactly one context, which it can end with context.DeadlineExceeded.
-// Package context has no function for that, but a context takes the error and the cause from a
-// parent that ends.
-type expiry struct {
+// expiringParent is the parent of exactly one context, which it can end with
+// context.DeadlineExceeded. Package context has no function for that, but a context takes the error
+// and the cause from a parent that ends.
+type expiringParent struct {
 	values   context.Context // has the values, and never ends
 	endChild func()
 
@@ -98,30 +99,32 @@ type expiry struct {
 	expired context.Context // has the error and the cause; nil before expire
 }
 
-// never is the channel of each expiry. The child does not wait for it, because the expiry has the
-// method AfterFunc.
-var never = make(chan struct{})
+// neverDone is the Done channel of each expiringParent. It must not be nil, or package context
+// would assume that the parent cannot end. The child does not wait for it, because the parent has
+// the method AfterFunc.
+var neverDone = make(chan struct{})
 
 // Deadline implements context.Context.
-func (e *expiry) Deadline() (time.Time, bool) { return time.Time{}, false }
+func (e *expiringParent) Deadline() (time.Time, bool) { return time.Time{}, false }
 
 // Done implements context.Context.
-func (e *expiry) Done() <-chan struct{} { return never }
+func (e *expiringParent) Done() <-chan struct{} { return neverDone }
 
 // Err implements context.Context.
-func (e *expiry) Err() error { return e.current().Err() }
+func (e *expiringParent) Err() error { return e.current().Err() }
 
 // Value implements context.Context. context.Cause uses it too.
-func (e *expiry) Value(key any) any { return e.current().Value(key) }
+func (e *expiringParent) Value(key any) any { return e.current().Value(key) }
 
 // AfterFunc receives the function that ends the child. Package context calls it when it creates the
 // child.
-func (e *expiry) AfterFunc(endChild func()) (stop func() bool) {
+func (e *expiringParent) AfterFunc(endChild func()) (stop func() bool) {
 	e.endChild = endChild
 	return func() bool { return true }
 }
 
-func (e *expiry) current() context.Context {
+// current returns the context that answers Err and Value.
+func (e *expiringParent) current() context.Context {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.expired != nil {
@@ -130,7 +133,8 @@ func (e *expiry) current() context.Context {
 	return e.values
 }
 
-func (e *expiry) expire(cause error) {
+// expire ends the child with context.DeadlineExceeded and the given cause.
+func (e *expiringParent) expire(cause error) {
 	// A deadline in the past ends the context at once.
 	expired, cancel := context.WithDeadlineCause(e.values, time.Time{}, cause)
 	defer cancel()

@@ -54,7 +54,7 @@ func TestContextIsLikeTheStandardOne(t *testing.T) {
 			causes := []error{ErrTimeout, errExpired, ErrCancelled, ErrLost, ErrDraining, ErrStuck}
 			chosen := r.IntN(len(causes))
 			base, deadline := context.WithValue(context.Background(), testKey(0), "base"), time.Now().Add(time.Minute)
-			own := &handlerContext{deadline: deadline, parent: expiry{values: base}}
+			own := &handlerContext{deadline: deadline, parent: expiringParent{values: base}}
 			cancellable, cancel := context.WithCancelCause(base)
 			defer cancel(nil)
 			standard, stop := context.WithDeadlineCause(cancellable, deadline, causes[chosen])

@@ -60,40 +60,43 @@ func eachFileTo(to FileReceiver) func(bundle.Entry, io.Reader) error {
 // below FailedFolder. For the task of a step, SaveFiles also writes the files that the step's
 // messages have created in the same namespace so far.
 func (c *Client) SaveFiles(ctx context.Context, id, dir string) error {
-	t, err := c.farm.WaitTask(ctx, id)
+	task, err := c.farm.WaitTask(ctx, id)
 	if err != nil {
 		return err
 	}
-	info := newInfo(t)
+	info := newInfo(task)
 	if info.FilesGone {
 		return info.goneError("its files")
 	}
-	failure, keeps := info.Err(), t.GetFiles() != nil
-	if failure != nil && !keeps {
+	failure := info.Err()
+	hasFiles := task.GetFiles() != nil
+	if failure != nil && !hasFiles {
 		return failure
 	}
-	// The task has expired, and the receipt in its namespace shows that it created no files.
-	if !keeps && !info.RanAt.IsZero() {
-		keeps = true
-	} else if !keeps {
+	// A task without files has either created none or not kept them. If the task has expired, the
+	// receipt in its namespace shows that it created none.
+	isFromReceipt := !info.RanAt.IsZero()
+	keepsFiles := hasFiles || isFromReceipt
+	if !keepsFiles {
 		in, err := c.TaskInput(ctx, id)
 		if err != nil {
 			return err
 		}
-		keeps = in.KeepFiles
+		keepsFiles = in.KeepFiles
 	}
 	if dir == "" {
 		return fmt.Errorf("files of task %s: %w: the name of the folder is empty", id, ErrInvalid)
 	}
-	err = deliver.FilesOfTask(ctx, c.farm, t, dir, keeps)
+	err = deliver.FilesOfTask(ctx, c.farm, task, dir, keepsFiles)
 	if err != nil {
 		err = fmt.Errorf("files of task %s: %w", id, err)
 	}
-	if failure != nil || !goesOnAfter(err) {
+	if failure != nil || !canSaveMoreAfter(err) {
 		return cmp.Or(err, failure)
 	}
-	return cmp.Or(c.saveFilesOfMessages(ctx, t, dir), err)
+	return cmp.Or(c.saveFilesOfMessages(ctx, task, dir), err)
 }
 
-// goesOnAfter reports whether further files can follow those for which SaveFiles has returned err.
-func goesOnAfter(err error) bool { return err == nil || errors.Is(err, ErrFileConflict) }
+// canSaveMoreAfter reports whether further files can follow those for which SaveFiles has returned
+// err.
+func canSaveMoreAfter(err error) bool { return err == nil || errors.Is(err, ErrFileConflict) }

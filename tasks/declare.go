@@ -42,13 +42,14 @@ func Declare[In, Out any](name string, options Task) Handler[In, Out] {
 		panic(fmt.Sprintf("tasks: the options of handler %q cannot have an ID, a Handler or an Input", name))
 	}
 	var shape jsonShape
-	shape.inspect(reflect.TypeFor[In](), true)
+	shape.inspect(reflect.TypeFor[In](), true /* addressable */)
 	if shape.loss != nil {
 		panic(fmt.Sprintf("tasks: the input of handler %q: %v", name, shape.loss))
 	}
 	var result jsonShape
-	result.inspect(reflect.TypeFor[Out](), true)
-	return Handler[In, Out]{name: name, options: options, hasAny: shape.hasAny, inspectsResults: result.loss != nil || result.hasAny}
+	result.inspect(reflect.TypeFor[Out](), true /* addressable */)
+	mayLoseResult := result.loss != nil || result.hasAny
+	return Handler[In, Out]{name: name, options: options, hasAny: shape.hasAny, inspectsResults: mayLoseResult}
 }
 
 // Name returns the name of the handler, for example for Filter.Handler and Map.Handler.
@@ -74,6 +75,7 @@ func (t Task) with(options Task) Task {
 		t.Within, t.Deadline = 0, time.Time{}
 	}
 	options.Unique = t.Unique.with(options.Unique)
+	// Copy each exported field that is not zero.
 	to, from := reflect.ValueOf(&t).Elem(), reflect.ValueOf(&options).Elem()
 	for i := range from.NumField() {
 		if field := from.Field(i); field.CanSet() && !field.IsZero() {
@@ -124,7 +126,7 @@ func (h Handler[In, Out]) Submit(ctx context.Context, c *Client, in In) (*Submit
 	if err := checkKeyOwner(msg, answer); err != nil {
 		return nil, fmt.Errorf("submit %s: %w", t.ID, err)
 	}
-	return submitted(c, msg, answer), nil
+	return newSubmitted(c, msg, answer), nil
 }
 
 // Call submits a task that calls the handler, waits until it has ended, and returns its result. If
@@ -175,7 +177,7 @@ func (h Handler[In, Out]) Decode(task *Info) (out Out, err error) {
 	}
 	err = task.Decode(&out)
 	if err == nil {
-		err = checkRead(task, reflect.ValueOf(&out).Elem())
+		err = checkResultRead(task, reflect.ValueOf(&out).Elem())
 	}
 	if err == nil && h.inspectsResults {
 		err = errors.Join(loggedLoss(task), checkIntegers(task.Value, &out))

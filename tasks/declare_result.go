@@ -27,7 +27,6 @@ func logLoss(ctx context.Context, result any) {
 	var loss resultLoss
 	loss.inspect(reflect.ValueOf(result))
 	switch a := FromContext(ctx); {
-	case a == nil:
 	case loss.exported != nil:
 		a.logAndKeep(lostFieldWarning + loss.exported.Error())
 	case loss.private != nil:
@@ -51,12 +50,13 @@ type resultLoss struct {
 	private  error // the type may hide this part on purpose
 }
 
+// inspect records the losses in a value and its parts. It stops at the first exported loss.
 func (l *resultLoss) inspect(v reflect.Value) {
 	if l.exported != nil || !v.IsValid() || !hasParts(v.Type()) || v.IsZero() {
 		return
 	}
 	// The type has its own JSON, which may come from an embedded field and omit the others.
-	if v.Kind() != reflect.Interface && encodesItself(v.Type(), true) {
+	if v.Kind() != reflect.Interface && encodesItself(v.Type(), true /* addressable */) {
 		if setsNamedField(reflect.Indirect(v)) {
 			l.exported = checkInheritedEncoding(v.Type())
 		}
@@ -67,7 +67,7 @@ func (l *resultLoss) inspect(v reflect.Value) {
 		l.inspect(v.Elem())
 	case reflect.Struct:
 		l.inspectStruct(v)
-	default:
+	default: // a slice, array or map
 		if hasParts(v.Type().Elem()) {
 			for _, element := range v.Seq2() {
 				l.inspect(element)
@@ -76,6 +76,7 @@ func (l *resultLoss) inspect(v reflect.Value) {
 	}
 }
 
+// inspectStruct records a struct of which JSON shows nothing, or the losses in its fields.
 func (l *resultLoss) inspectStruct(v reflect.Value) {
 	if emptied := checkNotEmptied(v); emptied != nil && v.CanInterface() {
 		addressable := reflect.New(v.Type())
@@ -93,15 +94,16 @@ func (l *resultLoss) inspectStruct(v reflect.Value) {
 func (l *resultLoss) inspectFields(v reflect.Value) {
 	t := v.Type()
 	for i := range t.NumField() {
-		f, field := t.Field(i), v.Field(i)
+		declared, field := t.Field(i), v.Field(i)
 		switch {
-		case field.IsZero(), jsonfields.IsSkipped(f.Tag):
+		case field.IsZero(), jsonfields.IsSkipped(declared.Tag):
+			continue // nothing to lose
 		case !jsonfields.MayShow(t, i):
 			if l.private == nil {
-				l.private = droppedField(t, f)
+				l.private = droppedField(t, declared)
 			}
-		case f.Anonymous && withoutPointer(f.Type).Kind() == reflect.Struct:
-			if clash := checkNames(t); clash != nil { // two fields have the same name in JSON
+		case declared.Anonymous && withoutPointer(declared.Type).Kind() == reflect.Struct:
+			if clash := checkJSONNames(t); clash != nil { // two fields have the same name in JSON
 				l.private = clash // JSON has not visited the hidden fields, which can have cycles
 				continue
 			}
@@ -112,6 +114,7 @@ func (l *resultLoss) inspectFields(v reflect.Value) {
 	}
 }
 
+// hasParts reports whether the values of a type can contain other values.
 func hasParts(t reflect.Type) bool {
 	return slices.Contains([]reflect.Kind{reflect.Pointer, reflect.Interface, reflect.Struct, reflect.Slice, reflect.Array, reflect.Map}, t.Kind())
 }
@@ -119,7 +122,10 @@ func hasParts(t reflect.Type) bool {
 // setsNamedField reports whether a value is a struct with data in an exported field that is not
 // embedded.
 func setsNamedField(v reflect.Value) bool {
-	for i := 0; v.Kind() == reflect.Struct && i < v.NumField(); i++ {
+	if v.Kind() != reflect.Struct {
+		return false
+	}
+	for i := range v.NumField() {
 		if !v.Type().Field(i).Anonymous && jsonfields.MayShow(v.Type(), i) && !v.Field(i).IsZero() {
 			return true
 		}
@@ -129,18 +135,21 @@ func setsNamedField(v reflect.Value) bool {
 
 // checkIntegers returns an error if an interface in a decoded result has rounded an integer of its
 // JSON.
-func checkIntegers[Out any](j json.RawMessage, decoded *Out) error {
+func checkIntegers[Out any](result json.RawMessage, decoded *Out) error {
 	var exact Out
 	// Decode again with exact numbers. If the values differ, compare their tokens.
-	if err := numberDecoder(plainjson.WithAliases(j, reflect.TypeFor[Out]())).Decode(&exact); err != nil || reflect.DeepEqual(&exact, decoded) {
+	if err := numberDecoder(plainjson.WithAliases(result, reflect.TypeFor[Out]())).Decode(&exact); err != nil {
 		return err
+	}
+	if reflect.DeepEqual(&exact, decoded) {
+		return nil
 	}
 	exactJSON, _ := json.Marshal(&exact) // an error leaves nothing to compare
 	decodedJSON, _ := json.Marshal(decoded)
 	sent, arrived := numberDecoder(exactJSON), numberDecoder(decodedJSON)
-	for token, end := sent.Token(); end == nil; token, end = sent.Token() {
-		other, _ := arrived.Token() // both texts have the same structure
-		if n, isNumber := token.(json.Number); isNumber && !strings.ContainsAny(string(n), ".eE") && token != other {
+	for token, tokenErr := sent.Token(); tokenErr == nil; token, tokenErr = sent.Token() {
+		arrivedToken, _ := arrived.Token() // both texts have the same structure
+		if n, isNumber := token.(json.Number); isNumber && !strings.ContainsAny(string(n), ".eE") && token != arrivedToken {
 			return fmt.Errorf("%w: the result has the number %s, but an interface gets each number as a float64; use a concrete type such as int64", ErrInvalid, n)
 		}
 	}

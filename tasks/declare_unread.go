@@ -16,21 +16,22 @@ import (
 // would get are no result. The exception is a struct of optional fields, all of which a result can
 // omit.
 
-// checkRead returns an error if a result has data, but none of it has reached the decoded value.
-func checkRead(task *Info, decoded reflect.Value) error {
+// checkResultRead returns an error if a result has data, but none of it has reached the decoded
+// value.
+func checkResultRead(task *Info, decoded reflect.Value) error {
 	if !mayBeUnread(decoded) {
 		return nil
 	}
 	var tree any
 	_ = json.Unmarshal(task.Value, &tree) // the caller has decoded it
-	var r reading
-	// An empty missed means that the result has no data to lose.
-	if r.readsAny(decoded.Type(), tree) || r.missed == "" {
+	var r readCheck
+	// Without an unread key, the result has no data to lose.
+	if r.readsAny(decoded.Type(), tree) || r.unreadKey == "" {
 		return nil
 	}
 	return fmt.Errorf("%w: task %s has succeeded, but nothing of its result fits the type %v, which lacks the field %.100q; "+
 		"the worker may have another version of that type. If the result can omit your fields, give them the tag option omitempty",
-		ErrInvalid, task.ID, decoded.Type(), r.missed)
+		ErrInvalid, task.ID, decoded.Type(), r.unreadKey)
 }
 
 // mayBeUnread reports whether a value consists only of containers and zeros. It saves most results
@@ -41,8 +42,8 @@ func mayBeUnread(v reflect.Value) bool {
 		return v.IsNil() || plainjson.ReadsItself(v.Type().Elem()) || mayBeUnread(v.Elem())
 	case reflect.Struct:
 		for f, field := range v.Fields() {
-			isSet := f.IsExported() || f.Anonymous // a decoder can set this field
-			if isSet && !plainjson.ReadsItself(f.Type) && !mayBeUnread(field) {
+			isSettable := f.IsExported() || f.Anonymous
+			if isSettable && !plainjson.ReadsItself(f.Type) && !mayBeUnread(field) {
 				return false
 			}
 		}
@@ -58,14 +59,15 @@ func mayBeUnread(v reflect.Value) bool {
 	return v.IsZero()
 }
 
-// reading compares decoded JSON with a type.
-type reading struct {
-	missed string // the first key that has data, but no field
-	fields map[reflect.Type][]jsonfields.Field[reflect.Type]
+// readCheck finds out whether a type gets any part of a tree, which is JSON that was decoded into
+// an empty interface.
+type readCheck struct {
+	unreadKey string                                            // the first key that has data, but no field
+	fields    map[reflect.Type][]jsonfields.Field[reflect.Type] // caches the JSON fields of each struct
 }
 
 // readsAny reports whether a variable of a type gets any part of decoded JSON.
-func (r *reading) readsAny(t reflect.Type, tree any) bool {
+func (r *readCheck) readsAny(t reflect.Type, tree any) bool {
 	object, _ := tree.(map[string]any)
 	elements, _ := tree.([]any)
 	if len(object)+len(elements) == 0 || t.Kind() == reflect.Interface || plainjson.ReadsItself(t) {
@@ -82,7 +84,8 @@ func (r *reading) readsAny(t reflect.Type, tree any) bool {
 	return slices.ContainsFunc(elements, isRead)
 }
 
-func (r *reading) readsField(t reflect.Type, object map[string]any) bool {
+// readsField is readsAny for a struct and a JSON object.
+func (r *readCheck) readsField(t reflect.Type, object map[string]any) bool {
 	if t.NumField() == 0 { // struct{} declares that the caller needs nothing
 		return true
 	}
@@ -99,8 +102,8 @@ func (r *reading) readsField(t reflect.Type, object map[string]any) bool {
 			return true
 		case f != nil:
 			hasField = true
-		case r.missed == "" && !isBlank(object[key]):
-			r.missed = key
+		case r.unreadKey == "" && !isBlank(object[key]):
+			r.unreadKey = key
 		}
 	}
 	// A result without any of the fields is fine if all are optional.
@@ -108,7 +111,7 @@ func (r *reading) readsField(t reflect.Type, object map[string]any) bool {
 }
 
 // isOptional reports whether a result can omit all fields of a struct.
-func (r *reading) isOptional(t reflect.Type) bool {
+func (r *readCheck) isOptional(t reflect.Type) bool {
 	isRequired := func(f jsonfields.Field[reflect.Type]) bool {
 		return !f.OmitEmpty && !f.OmitZero && f.Type.Kind() != reflect.Pointer
 	}
@@ -117,11 +120,11 @@ func (r *reading) isOptional(t reflect.Type) bool {
 
 // isBlank reports whether decoded JSON is what a missing key would mean too.
 func isBlank(tree any) bool {
-	switch x := tree.(type) {
+	switch container := tree.(type) {
 	case []any:
-		return len(x) == 0
+		return len(container) == 0
 	case map[string]any:
-		return len(x) == 0
+		return len(container) == 0
 	}
 	return tree == nil || reflect.ValueOf(tree).IsZero()
 }

@@ -18,6 +18,10 @@ import (
 	"farm/tasks/internal/payload"
 )
 
+// A deployment has three steps. The program runs once on a worker, and describes its types and
+// methods. The client adds the facts that only the source tells. Then switchTo compares the
+// description with that of the present version, and asks the farm to switch.
+
 const (
 	// maxDeployRounds is how often a deployment repeats its check because other clients have
 	// deployed meanwhile.
@@ -115,9 +119,9 @@ func (c *Client) deploy(ctx context.Context, d Deployment) (*DeploymentInfo, err
 	if err != nil {
 		return nil, err
 	}
-	// Add the facts that only the source tells to the description.
-	next := service{parcels: parcels, force: d.Force, accept: d.Accept, warnings: warnings}
+	next := serviceUpdate{parcels: parcels, force: d.Force, accept: d.Accept, warnings: warnings}
 	next.readers = sync.OnceValue(func() payload.Readers { return d.Program.payload().Readers(ctx) })
+	// Add the facts that only the source tells to the description.
 	if err := d.Program.payload().Annotate(ctx, description); err != nil {
 		next.refusals = []string{"source: farm cannot check its constants: " + err.Error() + ": keep the folder of the program until it is deployed"}
 	}
@@ -131,12 +135,12 @@ func (c *Client) deploy(ctx context.Context, d Deployment) (*DeploymentInfo, err
 	deploycheck.MarkReads(description, origin.Reads)
 	deploycheck.MarkRemovers(description, origin.Removers)
 	description.Flags = d.hiddenFlags(origin.Tags) // the names of the files and the build tags
-	for _, t := range targets {
-		served, err := t.Served(description) // with a type in the pattern, only that struct
+	for _, target := range targets {
+		served, err := target.Served(description) // with a type in the pattern, only that struct
 		if err != nil {
 			return nil, conn.Invalid(err)
 		}
-		msg := &api.Deployment{Pattern: t.Pattern, Type: t.Type, Source: description.Package, Commit: origin.Commit, Program: program,
+		msg := &api.Deployment{Pattern: target.Pattern, Type: target.Type, Source: description.Package, Commit: origin.Commit, Program: program,
 			Slots: uint32(d.Slots), Methods: deploycheck.Methods(served)}
 		next.versions = append(next.versions, version{Deployment: msg, description: served})
 	}
@@ -147,25 +151,27 @@ func (c *Client) deploy(ctx context.Context, d Deployment) (*DeploymentInfo, err
 func (c *Client) deployedProgram(ctx context.Context, d Deployment) (*api.Submit, []*payload.Parcel, error) {
 	t := Task{Program: d.Program, Shared: d.Shared, Files: d.Files, Grants: d.Grants, Args: d.Args, Labels: d.Labels,
 		CPUs: d.CPUs, Memory: d.Memory, Resources: d.Resources}
-	msg, err := t.request(false)
+	msg, err := t.request(false /* wait */)
 	if err != nil {
 		return nil, nil, err
 	}
-	msg.Id, msg.Needs = "", kinds.WithLevel(msg.Needs, kinds.MethodsLevel)
+	msg.Id = "" // each call has its own
+	msg.Needs = kinds.WithLevel(msg.Needs, kinds.MethodsLevel)
 	content := t.content()
 	content.Attributes = true // the files keep their modes
-	a, err := content.Attachments(ctx)
-	a.AddTo(msg)
-	return msg, a.Parcels, err
+	attachments, err := content.Attachments(ctx)
+	attachments.AddTo(msg)
+	return msg, attachments.Parcels, err
 }
 
 // describe runs the task in which a program describes itself.
 func (c *Client) describe(ctx context.Context, program *api.Submit, parcels []*payload.Parcel) (*schema.Description, error) {
 	msg := proto.CloneOf(program)
-	msg.Id, msg.Work.Call = "deploy-"+NewID(), schema.DescribeCall
+	msg.Id = "deploy-" + NewID()
+	msg.Work.Call = schema.DescribeCall
 	msg.Needs = kinds.WithLevel(msg.Needs, kinds.DeploymentsLevel)
 	msg.Keep, msg.Priority = int64(describeKeep), describePriority
-	msg.Awaited, msg.ReportsWaits = true, true
+	msg.Awaited, msg.ReportsWaits = true, true // this client waits for the task, and sees its failure
 	err := c.submitDespitePause(ctx, msg, parcels)
 	var info *Info
 	if err == nil {
@@ -198,14 +204,14 @@ func (c *Client) describe(ctx context.Context, program *api.Submit, parcels []*p
 // queue with the name of its ID, so that an operator can deploy a fix before the calls resume. A
 // token that is limited to some queues has no way around their pause.
 func (c *Client) submitDespitePause(ctx context.Context, msg *api.Submit, parcels []*payload.Parcel) error {
-	q, err := c.Queue(ctx, DefaultQueue)
+	queue, err := c.Queue(ctx, DefaultQueue)
 	if err != nil {
 		return err
 	}
-	if q.Paused {
-		aside := proto.CloneOf(msg)
-		aside.Queue = msg.Id
-		if _, err := c.farm.Payload.Do(ctx, conn.SubmitCall(ctx, aside), parcels); !errors.Is(err, ErrDenied) {
+	if queue.Paused {
+		inOwnQueue := proto.CloneOf(msg)
+		inOwnQueue.Queue = msg.Id
+		if _, err := c.farm.Payload.Do(ctx, conn.SubmitCall(ctx, inOwnQueue), parcels); !errors.Is(err, ErrDenied) {
 			return err
 		}
 	}
@@ -231,33 +237,33 @@ func (c *Client) RollbackDeployment(ctx context.Context, pattern string, version
 }
 
 func (c *Client) rollback(ctx context.Context, pattern string, number uint64, force bool, accept []string) (*DeploymentInfo, error) {
-	present, err := c.deployment(ctx, pattern, 0)
+	present, err := c.deployment(ctx, pattern, presentVersion)
 	if err != nil {
 		return nil, err
 	}
-	first, err := c.earlierVersion(ctx, pattern, number)
+	target, err := c.earlierVersion(ctx, pattern, number)
 	if err != nil {
 		return nil, err
 	}
-	next := service{versions: []version{first}, force: force, accept: accept}
+	next := serviceUpdate{versions: []version{target}, force: force, accept: accept}
 	for _, other := range present.Together {
 		if other == pattern {
 			continue
 		}
-		v, err := c.earlierVersion(ctx, other, number)
+		otherTarget, err := c.earlierVersion(ctx, other, number)
 		if err != nil && !errors.Is(err, ErrNotFound) {
 			return nil, err
 		}
 		// Each pattern numbers its own versions, so equal numbers belong together only if the
 		// patterns were deployed together then.
-		wasTogether := len(first.Together) > 0 && slices.Equal(first.Together, v.GetTogether())
+		wasTogether := len(target.Together) > 0 && slices.Equal(target.Together, otherTarget.GetTogether())
 		belongs := number == 0 || wasTogether
 		switch {
 		case err == nil && belongs:
-			next.versions = append(next.versions, v)
+			next.versions = append(next.versions, otherTarget)
 		case !force:
 			return nil, fmt.Errorf("%w: %s has joined the service after version %d: remove that deployment, or let --force leave it at its present version",
-				ErrConflict, other, first.Restores)
+				ErrConflict, other, target.Restores)
 		}
 	}
 	return c.switchTo(ctx, next)
@@ -267,7 +273,7 @@ func (c *Client) rollback(ctx context.Context, pattern string, number uint64, fo
 // the present one.
 func (c *Client) earlierVersion(ctx context.Context, pattern string, number uint64) (version, error) {
 	if number == 0 {
-		present, err := c.deployment(ctx, pattern, 0)
+		present, err := c.deployment(ctx, pattern, presentVersion)
 		if err != nil {
 			return version{}, err
 		}
@@ -285,6 +291,7 @@ func (c *Client) earlierVersion(ctx context.Context, pattern string, number uint
 		return version{}, conn.Invalid(err)
 	}
 	// Restores makes the version a rollback.
-	earlier.Restores, earlier.Earlier, earlier.Signatures = number, nil, nil
+	earlier.Restores = number
+	earlier.Earlier, earlier.Signatures = nil, nil // they belong only to answers
 	return version{Deployment: earlier, description: description}, nil
 }

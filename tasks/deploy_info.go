@@ -66,7 +66,7 @@ type Signature struct {
 // DeployedMethods describes the methods that a namespace runs. It sets only Pattern, Version, Type,
 // Methods and Signatures, and needs only the right for that namespace. Errors include ErrNotFound.
 func (c *Client) DeployedMethods(ctx context.Context, namespace string) (*DeploymentInfo, error) {
-	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ListMethods{ListMethods: &api.ListMethods{Namespace: namespace}}}, false)
+	r, err := c.do(ctx, &api.Call{Op: &api.Call_ListMethods{ListMethods: &api.ListMethods{Namespace: namespace}}})
 	if err != nil {
 		return nil, fmt.Errorf("methods of %s: %w", namespace, err)
 	}
@@ -76,7 +76,7 @@ func (c *Client) DeployedMethods(ctx context.Context, namespace string) (*Deploy
 // Deployments returns the present versions of the deployments to which the token applies, sorted by
 // pattern.
 func (c *Client) Deployments(ctx context.Context) ([]*DeploymentInfo, error) {
-	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ListDeployments{ListDeployments: &api.ListDeployments{}}}, false)
+	r, err := c.do(ctx, &api.Call{Op: &api.Call_ListDeployments{ListDeployments: &api.ListDeployments{}}})
 	if err != nil {
 		return nil, fmt.Errorf("deployments: %w", err)
 	}
@@ -90,7 +90,7 @@ func (c *Client) Deployments(ctx context.Context) ([]*DeploymentInfo, error) {
 // Deployment returns the deployment with exactly this pattern, and its earlier versions. Errors
 // include ErrNotFound.
 func (c *Client) Deployment(ctx context.Context, pattern string) (*DeploymentInfo, error) {
-	d, err := c.deployment(ctx, pattern, 0)
+	d, err := c.deployment(ctx, pattern, presentVersion)
 	if err != nil {
 		return nil, fmt.Errorf("deployment %s: %w", pattern, err)
 	}
@@ -104,23 +104,25 @@ func (c *Client) RemoveDeployment(ctx context.Context, pattern string, force boo
 	if _, err := c.Deployment(ctx, pattern); err != nil {
 		return err
 	}
-	_, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_RemoveDeployment{RemoveDeployment: &api.RemoveDeployment{Pattern: pattern, Force: force}}}, false)
+	_, err := c.do(ctx, &api.Call{Op: &api.Call_RemoveDeployment{RemoveDeployment: &api.RemoveDeployment{Pattern: pattern, Force: force}}})
 	if err != nil && !errors.Is(err, ErrNotFound) { // a request that is repeated after a lost reply finds nothing
 		return fmt.Errorf("remove deployment %s: %w", pattern, err)
 	}
 	return nil
 }
 
-// deployment returns a version of a deployment with its description. The version 0 is the present
-// one.
+// presentVersion asks Client.deployment for the version that is in effect.
+const presentVersion = 0
+
+// deployment returns a version of a deployment with its description.
 func (c *Client) deployment(ctx context.Context, pattern string, version uint64) (*api.Deployment, error) {
-	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_GetDeployment{GetDeployment: &api.GetDeployment{Pattern: pattern, Version: version}}}, false)
+	r, err := c.do(ctx, &api.Call{Op: &api.Call_GetDeployment{GetDeployment: &api.GetDeployment{Pattern: pattern, Version: version}}})
 	return r.GetDeployment(), err
 }
 
 // deploymentIfAny returns the present version of a deployment, or nil.
 func (c *Client) deploymentIfAny(ctx context.Context, pattern string) (*api.Deployment, error) {
-	d, err := c.deployment(ctx, pattern, 0)
+	d, err := c.deployment(ctx, pattern, presentVersion)
 	if errors.Is(err, ErrNotFound) {
 		return nil, nil
 	}
@@ -128,25 +130,28 @@ func (c *Client) deploymentIfAny(ctx context.Context, pattern string) (*api.Depl
 }
 
 func newDeployment(d *api.Deployment) *DeploymentInfo {
-	t, attached := readTask(d.GetProgram()), d.GetProgram().GetAttached()
+	task := readTask(d.GetProgram()) // the farm keeps the program in the form of a submission
+	attached := d.GetProgram().GetAttached()
 	program := storedProgram(attached.GetProgram())
-	i := &DeploymentInfo{
+	info := &DeploymentInfo{
 		Pattern: d.GetPattern(), Version: d.GetVersion(), Created: unixTime(d.GetCreated()), By: d.GetBy(),
 		Source: d.GetSource(), Methods: d.GetMethods(), Restores: d.GetRestores(),
 		Archs: program.Archs(), ProgramBytes: program.Size(), SharedBytes: int64(attached.GetShared().GetSize()),
-		Grants: t.Grants, Args: t.Args, Labels: t.Labels, CPUs: t.CPUs, Memory: t.Memory, Resources: t.Resources,
+		Grants: task.Grants, Args: task.Args, Labels: task.Labels, CPUs: task.CPUs, Memory: task.Memory, Resources: task.Resources,
 		Type: d.GetType(), Slots: int(d.GetSlots()), Commit: d.GetCommit(), Signatures: map[string]Signature{},
 	}
 	for _, pattern := range d.GetTogether() {
-		if !includes(i.Pattern, pattern) { // an earlier version can have had a narrower pattern
-			i.Together = append(i.Together, pattern)
+		// Leave out the deployment's own pattern, which can have been narrower in an earlier
+		// version.
+		if !patternIncludes(info.Pattern, pattern) {
+			info.Together = append(info.Together, pattern)
 		}
 	}
 	for _, s := range d.GetSignatures() {
-		i.Signatures[s.Method] = Signature{Text: s.Text, IsString: s.IsString, Nullable: s.Nullable, Variadic: s.Variadic, Read: s.Read}
+		info.Signatures[s.Method] = Signature{Text: s.Text, IsString: s.IsString, Nullable: s.Nullable, Variadic: s.Variadic, Read: s.Read}
 	}
 	for _, earlier := range d.GetEarlier() {
-		i.Earlier = append(i.Earlier, newDeployment(earlier))
+		info.Earlier = append(info.Earlier, newDeployment(earlier))
 	}
-	return i
+	return info
 }

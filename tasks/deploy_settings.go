@@ -37,12 +37,12 @@ func (d *Deployment) hiddenFlags(tags []string) []string {
 // flags returns the sorted settings of a version. They lack their values, which can be secrets, and
 // which change on purpose.
 func (v version) flags() []string {
-	i := newDeployment(v.Deployment)
-	flags := slices.Concat(v.description.Flags, flagsFor("--use", i.Grants),
-		flagsForKeys("--arg", i.Args), flagsForKeys("--label", i.Labels), flagsForKeys("--resource", i.Resources))
+	info := newDeployment(v.Deployment)
+	flags := slices.Concat(v.description.Flags, flagsFor("--use", info.Grants),
+		flagsForKeys("--arg", info.Args), flagsForKeys("--label", info.Labels), flagsForKeys("--resource", info.Resources))
 	isSet := map[string]bool{
-		"--cpus": i.CPUs > 0, "--memory": i.Memory > 0, "--slots": i.Slots > 0,
-		"the type in --ns": i.Type != "",
+		"--cpus": info.CPUs > 0, "--memory": info.Memory > 0, "--slots": info.Slots > 0,
+		"the type in --ns": info.Type != "",
 		allFiles:           v.hasUnnamedFiles(),
 	}
 	for flag := range isSet {
@@ -69,14 +69,16 @@ func flagsForKeys[V any](flag string, values map[string]V) []string {
 // result. One warning names the other dropped settings. readers is nil for a rollback, which
 // restores the settings together with their code.
 func droppedSettings(present, next version, readers func() payload.Readers) (refusals, warnings []string) {
-	before, now := present.flags(), next.flags()
+	presentFlags, nextFlags := present.flags(), next.flags()
 	hasFiles := next.GetProgram().GetAttached().GetShared() != nil
-	dropped := slices.DeleteFunc(slices.Clone(before), func(flag string) bool {
+	dropped := slices.DeleteFunc(slices.Clone(presentFlags), func(flag string) bool {
+		// If one version does not know the names of its files, any files count as the same.
 		mayBeKept := (flag == allFiles && hasFiles) || (isFileFlag(flag) && next.hasUnnamedFiles())
-		return mayBeKept || slices.Contains(now, flag)
+		return mayBeKept || slices.Contains(nextFlags, flag)
 	})
 	var harmless []string
-	replacesFiles := countFiles(now) >= countFiles(before)
+	// A version with as many files as before may only have given them other names.
+	replacesFiles := countFiles(nextFlags) >= countFiles(presentFlags)
 	for _, flag := range dropped {
 		if readers != nil && changesResults(flag, readers, replacesFiles, newDeployment(next.Deployment).Args) {
 			refusals = append(refusals, flag+": the present version has this setting, and a new version inherits nothing: repeat it")

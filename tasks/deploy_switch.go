@@ -29,11 +29,11 @@ const (
 	namespaceReaders = 16
 )
 
-// service has a new version for each of its patterns.
-type service struct {
+// serviceUpdate has the new version of each pattern of a service.
+type serviceUpdate struct {
 	versions []version
-	parcels  []*payload.Parcel
-	readers  func() payload.Readers // nil for a rollback
+	parcels  []*payload.Parcel      // the executables and files to upload
+	readers  func() payload.Readers // tells which settings the new code uses; nil for a rollback
 	// These findings do not depend on the present versions.
 	refusals, warnings []string
 
@@ -49,13 +49,13 @@ type version struct {
 
 // switchTo checks versions against the present ones, and deploys them. The farm refuses them if a
 // present version has changed meanwhile, and then the check begins again.
-func (c *Client) switchTo(ctx context.Context, next service) (*DeploymentInfo, error) {
+func (c *Client) switchTo(ctx context.Context, next serviceUpdate) (*DeploymentInfo, error) {
 	present, err := c.presentVersions(ctx, next)
 	if err != nil {
 		return nil, err
 	}
 	for range maxDeployRounds {
-		info, refusal := c.replace(ctx, present, next)
+		info, refusal := c.checkAndReplace(ctx, present, next)
 		if !errors.Is(refusal, ErrConflict) {
 			return info, refusal
 		}
@@ -72,7 +72,7 @@ func (c *Client) switchTo(ctx context.Context, next service) (*DeploymentInfo, e
 }
 
 // presentVersions returns the version that each new one replaces, or nil for a first one.
-func (c *Client) presentVersions(ctx context.Context, next service) (list []*api.Deployment, err error) {
+func (c *Client) presentVersions(ctx context.Context, next serviceUpdate) (list []*api.Deployment, err error) {
 	for _, v := range next.versions {
 		present, err := c.deploymentIfAny(ctx, v.Pattern)
 		if err == nil && present == nil {
@@ -92,11 +92,12 @@ func (c *Client) narrowerDeployment(ctx context.Context, next version) (*api.Dep
 	if err != nil {
 		return nil, err
 	}
-	included := slices.DeleteFunc(all, func(d *DeploymentInfo) bool { return !includes(next.Pattern, d.Pattern) })
+	included := slices.DeleteFunc(all, func(d *DeploymentInfo) bool { return !patternIncludes(next.Pattern, d.Pattern) })
 	switch {
 	case len(included) == 0:
 		return nil, nil
 	case included[0].Pattern == next.Pattern: // another client has just created it
+		return c.deploymentIfAny(ctx, next.Pattern)
 	case len(included) > 1:
 		return nil, fmt.Errorf("%w: %s includes the deployments %s and %s, but it can continue the versions of only one: "+
 			"keep their patterns, and add further ones with --ns", ErrConflict, next.Pattern, included[0].Pattern, included[1].Pattern)
@@ -107,51 +108,53 @@ func (c *Client) narrowerDeployment(ctx context.Context, next version) (*api.Dep
 	return c.deploymentIfAny(ctx, included[0].Pattern)
 }
 
-// includes reports whether a pattern matches a name, or all names of another pattern.
-func includes(pattern, other string) bool {
+// patternIncludes reports whether a pattern matches a name, or all names of another pattern.
+func patternIncludes(pattern, other string) bool {
 	matches, _ := path.Match(pattern, other) // the star is the only special character of a pattern
 	return matches
 }
 
-// replace is one round of switchTo.
-func (c *Client) replace(ctx context.Context, present []*api.Deployment, next service) (*DeploymentInfo, error) {
-	var parts []*api.Deploy
+// checkAndReplace is one round of switchTo. The present versions are in the order of the new ones.
+func (c *Client) checkAndReplace(ctx context.Context, present []*api.Deployment, next serviceUpdate) (*DeploymentInfo, error) {
+	var requests []*api.Deploy
 	refusals, warnings := slices.Clone(next.refusals), slices.Clone(next.warnings)
 	for i, v := range next.versions {
-		part, verdict, err := compareVersions(present[i], v, next.readers)
+		request, verdict, err := compareVersions(present[i], v, next.readers)
 		if err != nil {
 			return nil, err
 		}
-		parts = append(parts, part)
-		refusals = appendNew(refusals, verdict.Refusals)
-		warnings = appendNew(warnings, verdict.Warnings)
+		requests = append(requests, request)
+		refusals = appendMissing(refusals, verdict.Refusals)
+		warnings = appendMissing(warnings, verdict.Warnings)
 		// The fields that the namespaces from before the deployment would lose.
 		lost, remarks := c.checkUndeployed(ctx, v, present[i].GetPattern())
-		refusals, warnings = appendNew(refusals, lost), appendNew(warnings, remarks)
+		refusals, warnings = appendMissing(refusals, lost), appendMissing(warnings, remarks)
 	}
 	if err := next.checkAccepted(refusals); err != nil {
 		return nil, err
 	}
-	msg := parts[0]
-	msg.Others = parts[1:]
+	msg := requests[0] // the request for the first pattern carries those for the others
+	msg.Others = requests[1:]
 	call := &api.Call{Op: &api.Call_Deploy{Deploy: msg}}
 	r, err := c.farm.Payload.Do(ctx, call, next.parcels)
 	// The first request, without Force, has shown what force overrides.
 	if next.force && errors.Is(err, ErrConflict) {
-		refusals, msg.Force = append(refusals, err.Error()), true
+		refusals = append(refusals, err.Error())
+		msg.Force = true
 		r, err = c.farm.Payload.Do(ctx, call, next.parcels)
 	}
 	if err != nil {
 		return nil, err
 	}
 	info := newDeployment(r.GetDeployment())
-	info.Unchanged, info.Warnings, info.Overridden = info.Version == msg.Base, warnings, refusals
+	info.Unchanged = info.Version == msg.Base
+	info.Warnings, info.Overridden = warnings, refusals
 	return info, nil
 }
 
-// appendNew appends the texts that a list lacks, because the patterns of a service often have the
-// same findings.
-func appendNew(list, texts []string) []string {
+// appendMissing appends the texts that a list lacks, because the patterns of a service often have
+// the same findings.
+func appendMissing(list, texts []string) []string {
 	for _, text := range texts {
 		if !slices.Contains(list, text) {
 			list = append(list, text)
@@ -161,7 +164,7 @@ func appendNew(list, texts []string) []string {
 }
 
 // checkAccepted returns an error with the refusals that the user has not accepted.
-func (s service) checkAccepted(refusals []string) error {
+func (s serviceUpdate) checkAccepted(refusals []string) error {
 	var list strings.Builder
 	for _, refusal := range refusals {
 		if name := deploycheck.NameOf(refusal); !s.force && !slices.Contains(s.accept, name) {
@@ -179,9 +182,9 @@ func (s service) checkAccepted(refusals []string) error {
 		ErrConflict, &list, remedy)
 }
 
-// undoes reports whether a version is a rollback to code that is older than the present code. A
-// second rollback in a row does not count, because it brings back what the first one has undone.
-func (v version) undoes(present *api.Deployment) bool {
+// revertsCode reports whether a version is a rollback to code that is older than the present code.
+// A second rollback in a row does not count, because it brings back what the first one has undone.
+func (v version) revertsCode(present *api.Deployment) bool {
 	if v.Restores == 0 || present == nil {
 		return false
 	}
@@ -198,48 +201,48 @@ func (v version) undoes(present *api.Deployment) bool {
 }
 
 // compareVersions returns the request for a version, and the verdict about it. present can be nil.
-func compareVersions(present *api.Deployment, next version, readers func() payload.Readers) (msg *api.Deploy, v deploycheck.Verdict, err error) {
+func compareVersions(present *api.Deployment, next version, readers func() payload.Readers) (msg *api.Deploy, verdict deploycheck.Verdict, err error) {
 	var before *schema.Description
-	var unreadable error
+	var decodeErr error
 	if present != nil {
-		before, unreadable = deploycheck.Decode(present.Description)
+		before, decodeErr = deploycheck.Decode(present.Description)
 	}
-	v = deploycheck.CompareAs(next.Type, before, next.description, next.undoes(present))
-	if unreadable != nil {
-		v.Refusals = slices.Insert(v.Refusals, 0, "nothing was checked: "+unreadable.Error())
+	verdict = deploycheck.CompareAs(next.Type, before, next.description, next.revertsCode(present))
+	if decodeErr != nil {
+		verdict.Refusals = slices.Insert(verdict.Refusals, 0, "nothing was checked: "+decodeErr.Error())
 	}
 	if before != nil {
 		refusals, warnings := droppedSettings(version{Deployment: present, description: before}, next, readers)
-		v.Refusals, v.Warnings = append(v.Refusals, refusals...), append(v.Warnings, warnings...)
+		verdict.Refusals, verdict.Warnings = append(verdict.Refusals, refusals...), append(verdict.Warnings, warnings...)
 	}
-	msg = &api.Deploy{Deployment: next.Deployment, Base: present.GetVersion(), Changed: v.Changed}
+	msg = &api.Deploy{Deployment: next.Deployment, Base: present.GetVersion(), Changed: verdict.Changed}
 	if present != nil && present.Pattern != next.Pattern {
 		msg.Widens = present.Pattern
-		v.Warnings = append(v.Warnings, fmt.Sprintf("%s takes over the deployment %s with its versions and timers: use the wider pattern from now on", next.Pattern, present.Pattern))
+		verdict.Warnings = append(verdict.Warnings, fmt.Sprintf("%s takes over the deployment %s with its versions and timers: use the wider pattern from now on", next.Pattern, present.Pattern))
 	}
 	// Keep the stored bytes, because another client can compress the same description differently.
-	if reflect.DeepEqual(before, v.Description) {
+	if reflect.DeepEqual(before, verdict.Description) {
 		next.Description = present.Description
-		return msg, v, nil
+		return msg, verdict, nil
 	}
-	next.Description, err = deploycheck.Encode(v.Description)
-	return msg, v, err
+	next.Description, err = deploycheck.Encode(verdict.Description)
+	return msg, verdict, err
 }
 
-// checkUndeployed checks the namespaces that exist before their first deployment. before is the
-// pattern of the present version, or empty.
-func (c *Client) checkUndeployed(ctx context.Context, next version, before string) (refusals, warnings []string) {
-	if next.Pattern == before {
+// checkUndeployed checks the namespaces that exist before their first deployment. presentPattern is
+// the pattern of the present version, or empty.
+func (c *Client) checkUndeployed(ctx context.Context, next version, presentPattern string) (refusals, warnings []string) {
+	if next.Pattern == presentPattern {
 		return nil, nil
 	}
-	list := &api.ListNamespaces{Pattern: next.Pattern, Limit: searchedNamespaces}
-	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ListNamespaces{ListNamespaces: list}}, false)
-	// The present version already covers these.
-	found := slices.DeleteFunc(r.GetNamespaces().GetNamespaces(), func(ns *api.Namespace) bool { return includes(before, ns.Name) })
-	lost := make([][]string, len(found))
+	q := &api.ListNamespaces{Pattern: next.Pattern, Limit: searchedNamespaces}
+	r, err := c.do(ctx, &api.Call{Op: &api.Call_ListNamespaces{ListNamespaces: q}})
+	// Skip the namespaces that the present version already serves.
+	undeployed := slices.DeleteFunc(r.GetNamespaces().GetNamespaces(), func(ns *api.Namespace) bool { return patternIncludes(presentPattern, ns.Name) })
+	lost := make([][]string, len(undeployed))
 	var readers errgroup.Group
 	readers.SetLimit(namespaceReaders)
-	for i, ns := range found {
+	for i, ns := range undeployed {
 		readers.Go(func() error {
 			shown, err := c.Namespace(ns.Name).read(ctx, &api.Call{Op: &api.Call_GetNamespace{GetNamespace: &api.GetNamespace{Name: ns.Name}}})
 			lost[i] = deploycheck.LostFields(next.description, shown.GetNamespace())
@@ -250,9 +253,9 @@ func (c *Client) checkUndeployed(ctx context.Context, next version, before strin
 	switch {
 	case !isComplete:
 		warnings = []string{"namespaces may exist already; farm could not check whether the program has the fields of all of them"}
-	case len(found) > 0:
+	case len(undeployed) > 0:
 		const text = "namespaces such as %s exist already; farm has checked only the names of their fields, because they had no deployment"
-		warnings = []string{fmt.Sprintf(text, found[0].Name)}
+		warnings = []string{fmt.Sprintf(text, undeployed[0].Name)}
 	}
 	return slices.Concat(lost...), warnings
 }

@@ -13,7 +13,7 @@ import (
 // DrainWorker returns the worker's new status. The worker is idle when Assigned is 0. Errors
 // include ErrNotFound.
 func (c *Client) DrainWorker(ctx context.Context, id string, undo bool) (*WorkerStatus, error) {
-	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_DrainWorker{DrainWorker: &api.DrainWorker{Worker: id, Undo: undo}}}, false)
+	r, err := c.do(ctx, &api.Call{Op: &api.Call_DrainWorker{DrainWorker: &api.DrainWorker{Worker: id, Undo: undo}}})
 	if err != nil {
 		return nil, fmt.Errorf("drain worker %s: %w", id, err)
 	}
@@ -25,7 +25,7 @@ func (c *Client) DrainWorker(ctx context.Context, id string, undo bool) (*Worker
 // worker that is silent ends when it connects again, and the farm no longer waits for it. Errors
 // include ErrNotFound, and ErrConflict for the worker of a node.
 func (c *Client) StopWorker(ctx context.Context, id string) error {
-	_, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_StopWorker{StopWorker: &api.StopWorker{Worker: id}}}, false)
+	_, err := c.do(ctx, &api.Call{Op: &api.Call_StopWorker{StopWorker: &api.StopWorker{Worker: id}}})
 	if err != nil {
 		return fmt.Errorf("stop worker %s: %w", id, err)
 	}

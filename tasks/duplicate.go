@@ -10,6 +10,9 @@ import (
 	"farm/internal/work/kinds"
 )
 
+// Only one task at a time can hold a unique key, see Unique. That task is the owner of the key. The
+// farm answers another submission with the key, a duplicate, with the owner.
+
 // isDuplicate reports whether the farm has answered a submission with the task that holds its
 // unique key.
 func isDuplicate(msg *api.Submit, answerID string) bool {
@@ -51,7 +54,9 @@ func (c *Client) checkInputOfOwner(ctx context.Context, t *Task, owner string) e
 
 // sameJSON reports whether two JSON texts differ at most in spaces, escapes and the order of
 // fields.
-func sameJSON(a, b json.RawMessage) bool { return reflect.DeepEqual(withNumbers(a), withNumbers(b)) }
+func sameJSON(a, b json.RawMessage) bool {
+	return reflect.DeepEqual(decodeKeepingDigits(a), decodeKeepingDigits(b))
+}
 
 // markDuplicate sets Info.Duplicate in the result of a submission, and returns that result. It can
 // be nil.

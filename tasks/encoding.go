@@ -18,65 +18,68 @@ import (
 
 // Variables travel as JSON or as a unit, which is a value in farm's own binary encoding together
 // with its types. A unit can hold several values, and a root is the index of one of them.
+//
+// A Var uses the mode gotypes.Exact, which keeps the Go type and ignores JSON methods.
+// Namespace.Set and Namespace.Get use gotypes.Loose, which converts values much as JSON would.
 
 // sentValue is a value on its way to one or more variables. Their sets can run at the same time.
 type sentValue struct {
 	data     []byte       // JSON or a unit
 	elements []byte       // unless it is nil: the rest of the unit, in the memory of the caller
-	unit     bool         // data is a unit, and not JSON
+	isUnit   bool         // data is a unit, and not JSON
 	mode     gotypes.Mode // how the Go value was encoded, and how it may be converted
 	strict   bool         // each number must fit the type of the variable exactly
 	isShared bool         // it goes to several namespaces
 
-	mu       sync.Mutex
-	prepared map[string]*preparedItem // the converted value, for each type that its variables have
-	joined   sync.Once                // fills copied
-	copied   []byte                   // data and elements
-	hashed   sync.Once                // fills hash
-	hash     []byte                   // for a set with an ID
-	split    sync.Once                // cuts the value into the chunks of asGiven
-	asGiven  upload                   // the unconverted value, for the leader to convert
+	mu        sync.Mutex
+	prepared  map[string]*preparedItem // the converted value, for each type that its variables have
+	joinOnce  sync.Once                // fills joined
+	joined    []byte                   // data followed by elements
+	hashOnce  sync.Once                // fills hash
+	hash      []byte                   // for a set with an ID
+	splitOnce sync.Once                // cuts the value into the chunks of asGiven
+	asGiven   upload                   // the unconverted value, for the leader to convert
 }
 
-func (x *sentValue) size() int { return len(x.data) + len(x.elements) }
+func (v *sentValue) size() int { return len(v.data) + len(v.elements) }
 
-// whole returns the value in one piece.
-func (x *sentValue) whole() []byte {
-	if x.elements == nil {
-		return x.data
+// bytes returns the value in one piece.
+func (v *sentValue) bytes() []byte {
+	if v.elements == nil {
+		return v.data
 	}
-	x.joined.Do(func() { x.copied = slices.Concat(x.data, x.elements) })
-	return x.copied
+	v.joinOnce.Do(func() { v.joined = slices.Concat(v.data, v.elements) })
+	return v.joined
 }
 
 // sum returns the SHA-256 hash of the value.
-func (x *sentValue) sum() []byte {
-	x.hashed.Do(func() {
+func (v *sentValue) sum() []byte {
+	v.hashOnce.Do(func() {
 		h := sha256.New()
-		h.Write(x.data)
-		h.Write(x.elements)
-		x.hash = h.Sum(nil)
+		h.Write(v.data)
+		h.Write(v.elements)
+		v.hash = h.Sum(nil)
 	})
-	return x.hash
+	return v.hash
 }
 
-// describe adds the variable and the kind of the value to a request.
-func (x *sentValue) describe(q *api.SetKey, namespace, key string) {
+// fillRequest adds the variable and the kind of the value to a request.
+func (v *sentValue) fillRequest(q *api.SetKey, namespace, key string) {
 	q.Namespace, q.Key = namespace, key
-	q.Unit, q.Mode, q.Strict = x.unit, uint32(x.mode), x.strict
+	q.Unit, q.Mode, q.Strict = v.isUnit, uint32(v.mode), v.strict
 }
 
 // encode encodes a Go value for any call that sets variables.
 func encode(v reflect.Value, mode gotypes.Mode) (*sentValue, error) {
 	if mode == gotypes.Loose && v.IsValid() && gotypes.ReadsJSON(v.Interface()) {
-		mode = gotypes.Plain // cells expect all of such a value in the form of its JSON
+		mode = gotypes.Plain // the type has its own JSON, which is all that cells expect of the value
 	}
 	// A large value is encoded without a copy of its elements.
 	if mode == gotypes.Exact {
-		x := &sentValue{unit: true, mode: mode}
-		x.data, x.elements = codec.EncodeInPlace(v)
-		if x.size() >= chunk.LargeBytes && x.size() <= MaxItemBytes {
-			return x, nil
+		sent := &sentValue{isUnit: true, mode: mode}
+		sent.data, sent.elements = codec.EncodeInPlace(v)
+		if sent.size() >= chunk.LargeBytes && sent.size() <= MaxItemBytes {
+			return sent, nil
 		}
 	}
 	data, err := mode.EncodeAndWarn(v, warnOnce)
@@ -93,7 +96,7 @@ func encode(v reflect.Value, mode gotypes.Mode) (*sentValue, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrLimit, err)
 	}
-	return &sentValue{data: data, unit: true, mode: mode}, nil
+	return &sentValue{data: data, isUnit: true, mode: mode}, nil
 }
 
 // decode sets the Go variable behind a pointer, for any call that reads variables. stored describes
@@ -102,12 +105,12 @@ func decode(unit []byte, stored *api.Variable, to any, mode gotypes.Mode) error 
 	root := int(stored.GetRoot())
 	// If to is one namespace's part of a gathered slice, its elements can be decoded later,
 	// straight into the whole slice. fill then does that.
-	if p, ok := to.(*slicePart); ok {
-		p.encoded, p.fill = mode.Elements(unit, root, p.decoded.Type(), marshalOptions(stored))
-		if p.fill != nil {
+	if part, ok := to.(*slicePart); ok {
+		part.encoded, part.fill = mode.Elements(unit, root, part.decoded.Type(), marshalOptions(stored))
+		if part.fill != nil {
 			return nil
 		}
-		to = p.decoded.Addr().Interface()
+		to = part.decoded.Addr().Interface()
 	}
 	if mode == gotypes.Exact {
 		return valueError(mode.DecodeAndWarn(codec.Codec{}, unit, root, codec.Root{Value: reflect.ValueOf(to).Elem()}, warnOnce))
@@ -140,7 +143,7 @@ func warnOnce(message string) {
 	}
 }
 
-// wireEngine returns the name that the API has for an engine.
+// wireEngine returns the name that the API has for an engine. There, the vm is called "ssa".
 func wireEngine(name string) string {
 	if name == "vm" {
 		return "ssa"

@@ -125,8 +125,8 @@ func (e *MapError) Error() string { return fmt.Sprintf("map %s: %v", e.Job, e.Er
 // Unwrap returns the reason.
 func (e *MapError) Unwrap() error { return e.Err }
 
-// exported converts an error of the internal job packages to the types of this package.
-func exported(err error) error {
+// publicError converts an error of the internal job packages to the types of this package.
+func publicError(err error) error {
 	if failure, ok := errors.AsType[*record.TaskError](err); ok {
 		return newInfo(failure.Task).Err()
 	}

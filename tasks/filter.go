@@ -3,6 +3,7 @@ package tasks
 import (
 	"cmp"
 	"fmt"
+	"strings"
 	"time"
 
 	"farm/internal/api"
@@ -48,8 +49,9 @@ type Filter struct {
 	Accept []string
 }
 
-// wire returns the request for the filter, without its limit and the conditions that need an index.
-func (f *Filter) wire() (*api.ListTasks, error) {
+// request returns the request for the filter, without its limit and the conditions that need an
+// index.
+func (f *Filter) request() (*api.ListTasks, error) {
 	if err := checkGroupFilter(f.Namespace); err != nil {
 		return nil, err
 	}
@@ -70,10 +72,19 @@ func (f *Filter) wire() (*api.ListTasks, error) {
 	return q, nil
 }
 
-// needsIndex reports whether the filter has conditions that only a search supports.
+// needsIndex reports whether the filter has conditions that a node can answer only by searching its
+// index of tasks, and not by reading their records.
 func (f *Filter) needsIndex() bool {
-	if f.State.isPartOfFailed() || f.WithoutCautions || f.WithoutReplaced {
-		return true
+	hasDerivedState := f.State.isPartOfFailed() || f.State == Retrying
+	hasIndexedField := cmp.Or(f.Worker, f.Cause, f.ErrorText, f.Waiting, f.Method, f.Source) != ""
+	hasTimeRange := !f.Since.IsZero() || !f.Until.IsZero()
+	return hasDerivedState || hasIndexedField || hasTimeRange || f.WithoutCautions || f.WithoutReplaced
+}
+
+// checkMethodFilter checks Filter.Method.
+func checkMethodFilter(method string) error {
+	if method != "" && (kinds.ReceiverOf(method) == "" || strings.ContainsAny(method, "*?, ")) {
+		return fmt.Errorf("%w: %.200q is not the name of one method with its type, such as Account.Deposit", ErrInvalid, method)
 	}
-	return cmp.Or(f.Worker, f.Cause, f.ErrorText, f.Waiting, f.Method, f.Source) != "" || !f.Since.IsZero() || !f.Until.IsZero() || f.State == Retrying
+	return nil
 }

@@ -32,60 +32,62 @@ func (j *Job) FoldError() error {
 
 // foldUse describes how a map has used the namespace of its fold.
 type foldUse struct {
-	begin, last *Info // last is the newest fold task, or begin if there is none
+	begin *Info // the task that has reset the variables
+	last  *Info // the newest fold task, or begin if there is none
 }
 
-// foldUseOf returns nil if the job has not reset a namespace, or if the token cannot see that task.
-func (c *Client) foldUseOf(ctx context.Context, j *Job) (*foldUse, error) {
-	var u foldUse
-	var err error
-	if u.begin, err = c.Get(ctx, beginID(j.ID)); err == nil && j.LastFold != "" {
-		u.last, err = c.Get(ctx, j.LastFold)
-	} else {
-		u.last = u.begin
+// foldUseOf returns how a job has used the namespace of its fold. It returns nil if the job has not
+// reset a namespace, or if the token cannot see the tasks.
+func (c *Client) foldUseOf(ctx context.Context, job *Job) (*foldUse, error) {
+	begin, err := c.Get(ctx, beginID(job.ID))
+	last := begin
+	if err == nil && job.LastFold != "" {
+		last, err = c.Get(ctx, job.LastFold)
 	}
-	if err != nil || u.begin.State != Succeeded {
-		if errors.Is(err, ErrNotFound) || errors.Is(err, ErrDenied) {
-			err = nil
-		}
+	if errors.Is(err, ErrNotFound) || errors.Is(err, ErrDenied) {
+		return nil, nil
+	}
+	if err != nil || begin.State != Succeeded {
 		return nil, err
 	}
-	return &u, nil
+	return &foldUse{begin: begin, last: last}, nil
 }
 
 // checkFoldAlone returns ErrConflict if another map has reset the variables of a job's fold, or has
-// folded its own results into them. more means that the job will fold further results, and the
+// folded its own results into them. foldsMore means that the job will fold further results, and the
 // check then covers the time until now.
-func (c *Client) checkFoldAlone(ctx context.Context, stored record.Job, more bool) error {
+func (c *Client) checkFoldAlone(ctx context.Context, stored record.Job, foldsMore bool) error {
 	job := newJob(stored.Job)
 	if stored.FoldGuarded { // the farm itself detects other users of the fold
 		return job.FoldError()
 	}
-	own, err := c.foldUseOf(ctx, job)
-	if own == nil {
+	ownUse, err := c.foldUseOf(ctx, job)
+	if ownUse == nil {
 		return err
 	}
 	// overlaps reports whether a period meets the job's use of the namespace. If to is zero, the
 	// period has not ended.
 	overlaps := func(from, to time.Time) bool {
-		return (more || !from.After(own.last.Finished)) && (to.IsZero() || !to.Before(own.begin.Finished))
+		beginsBeforeOwnEnd := foldsMore || !from.After(ownUse.last.Finished)
+		endsAfterOwnBegin := to.IsZero() || !to.Before(ownUse.begin.Finished)
+		return beginsBeforeOwnEnd && endsAfterOwnBegin
 	}
 	jobs, err := c.Jobs(ctx, JobFilter{Limit: maxComparedJobs})
-	for _, j := range jobs {
-		if j.ID == job.ID || !overlaps(time.Time{}, j.Finished) {
+	for _, otherJob := range jobs {
+		if otherJob.ID == job.ID || !overlaps(time.Time{}, otherJob.Finished) {
 			continue
 		}
-		other, err := c.foldUseOf(ctx, j)
+		otherUse, err := c.foldUseOf(ctx, otherJob)
 		if err != nil {
 			return err
 		}
-		if other == nil || other.begin.Namespace != own.begin.Namespace || !overlaps(other.begin.Finished, other.last.Finished) {
+		if otherUse == nil || otherUse.begin.Namespace != ownUse.begin.Namespace || !overlaps(otherUse.begin.Finished, otherUse.last.Finished) {
 			continue
 		}
-		if same, err := c.sameFold(ctx, own, other); err != nil {
+		if same, err := c.sameFold(ctx, ownUse, otherUse); err != nil {
 			return err
 		} else if same {
-			return fmt.Errorf("%w: %s", ErrConflict, warning.WithRerunWarning(warning.DisturbedFold(job.ID, j.ID, own.begin.Namespace)))
+			return fmt.Errorf("%w: %s", ErrConflict, warning.WithRerunWarning(warning.DisturbedFold(job.ID, otherJob.ID, ownUse.begin.Namespace)))
 		}
 	}
 	return err

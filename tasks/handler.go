@@ -40,7 +40,7 @@ type handler struct {
 	stage      stageInput    // how it takes the results of earlier jobs in a pipeline
 
 	lastFailure func(ctx context.Context, input json.RawMessage, err error) // function from OnLastFailure, or nil
-	// Logs what JSON loses of a result; nil unless a declared handler needs it.
+	// logLoss logs what JSON loses of a result; nil unless a declared handler needs it.
 	logLoss func(ctx context.Context, result any)
 }
 
@@ -86,7 +86,8 @@ func newHandler[In, Out any](name string, fn func(context.Context, In) (Out, err
 			return nil, err
 		}
 		b, err := plainjson.Marshal(out)
-		// The plain encoding may not be the form that results have.
+		// Results have their own JSON for a few values, such as errors. Only those need that
+		// encoder.
 		if err == nil && plainjson.MayDiffer(out, b) {
 			b, err = valuejson.MarshalResult(out, valuejson.DefaultMaxJSON)
 		}
@@ -143,17 +144,17 @@ func (m *Mux) Names() []string {
 	return slices.Sorted(maps.Keys(m.handlers))
 }
 
-// wrapped returns the handlers with their middleware.
-func (m *Mux) wrapped() map[string]*handler {
+// wrappedHandlers returns the handlers with their middleware.
+func (m *Mux) wrappedHandlers() map[string]*handler {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	out := make(map[string]*handler, len(m.handlers))
 	for name, h := range m.handlers {
-		x := *h
+		copied := *h
 		for _, around := range slices.Backward(m.middleware) {
-			x.call = around(x.call)
+			copied.call = around(copied.call)
 		}
-		out[name] = &x
+		out[name] = &copied
 	}
 	return out
 }
@@ -167,6 +168,7 @@ func DoNotRetry(err error) error {
 	return &finalError{err}
 }
 
+// finalError is the error of DoNotRetry.
 type finalError struct{ error }
 
 func (e *finalError) Unwrap() error { return e.error }

@@ -15,17 +15,17 @@ import (
 // The function from OnLastFailure is exempt. It has no other way to write, and its write takes
 // effect after the attempt.
 func (c *Client) refuseIfHeld(ctx context.Context, namespace string) error {
-	l := FromContext(ctx).live
-	if l == nil || !slices.Contains(l.tracked.Assign.Holds, namespace) {
+	live := FromContext(ctx).live
+	if live == nil || !slices.Contains(live.tracked.Assign.Holds, namespace) {
 		return nil
 	}
-	l.mu.Lock()
-	over := l.over
-	l.mu.Unlock()
+	live.mu.Lock()
+	isReported := live.isReported
+	live.mu.Unlock()
 	// The attempt has ended, runs OnLastFailure, or belongs to another farm.
-	if over || l.failing.Load() || c.conn.Cluster() != l.client.conn.Cluster() {
+	if isReported || live.inLastFailure.Load() || c.conn.Cluster() != live.client.conn.Cluster() {
 		return nil
 	}
 	return fmt.Errorf("%w: task %s holds namespace %s after a conflict, so this call would wait for its own handler: "+
-		"write with Attempt.Tx, or submit a subtask", ErrInvalid, l.attempt.Task, namespace)
+		"write with Attempt.Tx, or submit a subtask", ErrInvalid, live.attempt.Task, namespace)
 }

@@ -20,6 +20,9 @@ import (
 	"farm/tasks/internal/payload"
 )
 
+// This file has the main descriptions of the package, with their conversions from and to protobuf
+// messages: a Task to submit, the Info about a submitted task, a Job, and the Status of the farm.
+
 // State is the state of a task. Succeeded, Failed and Cancelled are final.
 type State string
 
@@ -206,26 +209,35 @@ func kindOf(handler string, program *Program, command []string) *kinds.Kind {
 
 // parts returns the set of things that the task has, such as code or a namespace. Each kind of work
 // allows only some of them.
-func (t *Task) parts(k *kinds.Kind) kinds.Parts {
+func (t *Task) parts(kind *kinds.Kind) kinds.Parts {
 	files := kinds.Files
-	if k.Has(kinds.Bundles) {
+	if kind.Has(kinds.Bundles) { // the files of a program or command travel as bundles
 		files = kinds.Bundles
 	}
-	return kinds.Code.If(t.Source != "") | kinds.Function.If(t.Call != "") | kinds.Namespace.If(t.Namespace != "") |
-		files.If(len(t.Files) > 0) | kinds.Batch.If(len(t.Inputs) > 0) | kinds.HandlerName.If(t.Handler != "") | kinds.Input.If(t.Input != nil) |
-		kinds.Executables.If(k.Name == kinds.Program) | kinds.Argv.If(len(t.Argv)+len(t.Command) > 0 || t.Shell || t.Bash) | kinds.Env.If(len(t.Env) > 0) |
-		kinds.Bundles.If(len(t.Shared) > 0) | kinds.KeptFiles.If(t.KeepFiles || t.KeepFailedFiles) | kinds.Grants.If(len(t.Grants) > 0)
+	return kinds.Code.If(t.Source != "") |
+		kinds.Function.If(t.Call != "") |
+		kinds.Namespace.If(t.Namespace != "") |
+		files.If(len(t.Files) > 0) |
+		kinds.Batch.If(len(t.Inputs) > 0) |
+		kinds.HandlerName.If(t.Handler != "") |
+		kinds.Input.If(t.Input != nil) |
+		kinds.Executables.If(kind.Name == kinds.Program) |
+		kinds.Argv.If(len(t.Argv)+len(t.Command) > 0 || t.Shell || t.Bash) |
+		kinds.Env.If(len(t.Env) > 0) |
+		kinds.Bundles.If(len(t.Shared) > 0) |
+		kinds.KeptFiles.If(t.KeepFiles || t.KeepFailedFiles) |
+		kinds.Grants.If(len(t.Grants) > 0)
 }
 
 // checkWork returns an error if the parts of the task do not suit its kind of work.
-func (t *Task) checkWork(k *kinds.Kind) error {
-	err := k.Check(t.parts(k))
+func (t *Task) checkWork(kind *kinds.Kind) error {
+	err := kind.Check(t.parts(kind))
 	switch {
 	case err != nil:
 		return fmt.Errorf("%w: %w", ErrInvalid, err)
 	case len(t.Input) > MaxInput && plainjson.Size(t.Input) > MaxInput:
 		return fmt.Errorf("%w: the input has %d bytes, the limit is %d", ErrLimit, plainjson.Size(t.Input), MaxInput)
-	case t.arguments != nil && k.Name != kinds.Program:
+	case t.arguments != nil && kind.Name != kinds.Program:
 		return fmt.Errorf("%w: the call of a method has a name such as Account.Deposit, and no Source, Handler or Command", ErrInvalid)
 	case t.Input != nil && !json.Valid(t.Input):
 		return fmt.Errorf("%w: the input of the handler is not valid JSON", ErrInvalid)
@@ -233,7 +245,8 @@ func (t *Task) checkWork(k *kinds.Kind) error {
 	return nil
 }
 
-// request returns the submission of the task, without its attachments.
+// request returns the submission of the task, without its attachments. It gives the task an ID if
+// it has none. With wait, the farm answers when the task has ended.
 func (t *Task) request(wait bool) (*api.Submit, error) {
 	if t.invalid != nil {
 		return nil, t.invalid
@@ -241,63 +254,64 @@ func (t *Task) request(wait bool) (*api.Submit, error) {
 	if t.ID == "" {
 		t.ID = NewID()
 	}
-	k := t.kind()
+	kind := t.kind()
 	// The limit does not apply to the files of a program or command.
-	if err := check.CellFiles(t.Files); err != nil && !k.Has(kinds.Bundles) {
+	if err := check.CellFiles(t.Files); err != nil && !kind.Has(kinds.Bundles) {
 		return nil, err
 	}
-	if err := t.checkWork(k); err != nil {
+	if err := t.checkWork(kind); err != nil {
 		return nil, err
 	}
 	inputs := make([][]byte, len(t.Inputs))
 	for i, in := range t.Inputs {
 		inputs[i] = in
 	}
-	s := &api.Submit{Id: t.ID, Namespace: t.Namespace, Job: t.Job, Wait: wait,
+	msg := &api.Submit{Id: t.ID, Namespace: t.Namespace, Job: t.Job, Wait: wait,
 		Work: &api.Work{Source: t.Source, Call: t.Call, Inputs: inputs, Args: t.Args, Files: t.Files, First: t.First, Handler: t.Handler, Input: t.Input, Engine: wireEngine(t.Engine)}}
-	var o taskopts.Values
-	optionsOfTask.Copy(&o, t)
-	if err := o.FillRequest(s); err != nil {
+	var options taskopts.Values
+	valuesFromTask.Copy(&options, t)
+	if err := options.FillRequest(msg); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
 	// A command has no default timeout that a long Duration would have to raise.
-	if k.Name == kinds.Command {
-		s.Timeout = int64(t.Timeout)
+	if kind.Name == kinds.Command {
+		msg.Timeout = int64(t.Timeout)
 	}
 	if t.WaitForRoom {
-		s.RoomWait = int64(conn.RoomRound)
+		msg.RoomWait = int64(conn.RoomRound)
 	}
-	if k.Has(kinds.Bundles) { // a program or command
-		if err := t.addProcess(s, k); err != nil {
+	if kind.Has(kinds.Bundles) { // a program or command
+		if err := t.addProcess(msg, kind); err != nil {
 			return nil, err
 		}
 	}
-	return s, nil
+	return msg, nil
 }
 
 // NeverFail is the value of Task.FailAfterLosses with which no number of lost workers fails a task.
 const NeverFail = taskopts.NeverFail
 
-// These copiers carry the fields that taskopts.Table names.
+// Several structs have a field for each option in taskopts.Table. These copiers copy those fields
+// between them.
 var (
-	optionsOfTask = taskopts.NewCopier[taskopts.Values, Task]()
-	optionsToTask = taskopts.NewCopier[Task, taskopts.Values]()
-	optionsOfMap  = taskopts.NewCopier[Task, Map]()
-	valuesOfMap   = taskopts.NewCopier[taskopts.Values, Map]()
-	optionsOfInfo = taskopts.NewCopier[Task, Info]()
+	valuesFromTask = taskopts.NewCopier[taskopts.Values, Task]()
+	taskFromValues = taskopts.NewCopier[Task, taskopts.Values]()
+	taskFromMap    = taskopts.NewCopier[Task, Map]()
+	valuesFromMap  = taskopts.NewCopier[taskopts.Values, Map]()
+	taskFromInfo   = taskopts.NewCopier[Task, Info]()
 )
 
 // readOptions sets the options of t to those of a request.
 func (t *Task) readOptions(s *api.Submit) {
 	o := taskopts.FromRequest(s)
-	optionsToTask.Copy(t, &o)
+	taskFromValues.Copy(t, &o)
 }
 
 // optionsOf returns the value of Info.Options.
 func optionsOf(i *Info, s *api.Submit) *Task {
 	t := &Task{ID: i.ID}
 	t.readOptions(s)
-	optionsOfInfo.Copy(t, i)
+	taskFromInfo.Copy(t, i)
 	t.Unique.Key, t.Grants = i.UniqueKey, i.Grants
 	return t
 }
@@ -470,49 +484,71 @@ func (i *Info) Decode(v any) error {
 	return i.decodeValue(v)
 }
 
+// newInfo converts the farm's description of a task.
 func newInfo(t *api.Task) *Info {
-	i := &Info{
-		ID: t.GetId(), Namespace: t.GetNamespace(), Job: t.GetJob(), Parent: t.GetParent(), By: t.GetBy(), State: State(t.GetState()), Attempt: int(t.GetAttempt()), Worker: t.GetWorker(),
-		Value: t.GetValue(), Type: t.GetType(), Stdout: string(t.GetStdout()), Stderr: string(t.GetStderr()),
-		StdoutCut: t.GetStdoutCut(), StderrCut: t.GetStderrCut(), Causes: t.GetCauses(),
+	info := &Info{
+		ID: t.GetId(), Namespace: t.GetNamespace(), Job: t.GetJob(), Parent: t.GetParent(), By: t.GetBy(),
+		Source: t.GetSource(), Order: t.GetOrder(), Queue: t.GetQueue(), Key: t.GetKey(), UniqueKey: t.GetUnique(),
+		Handler: kinds.HandlerIn(t.GetNeeds()), Grants: grantsIn(t.GetNeeds()), Imports: t.GetImports(),
+		Method: t.GetMethod(), DeploymentVersion: t.GetDeploymentVersion(),
+		Timer: t.GetTimer(), RepliesTo: t.GetRepliesTo(), Reply: t.GetReply(),
+
+		State: State(t.GetState()), Attempt: int(t.GetAttempt()), Worker: t.GetWorker(),
+		Waiting: t.GetWaiting(), Alone: t.GetAlone(), Blocked: t.GetBlocked(), RerunBy: t.GetRerunBy(),
 		Submitted: unixTime(t.GetSubmitted()), Started: unixTime(t.GetStarted()), Finished: unixTime(t.GetFinished()),
+		CheckpointBytes: int64(t.GetCheckpointBytes()), CheckpointSaved: unixTime(t.GetCheckpointSaved()),
+		Usage: Usage{CPU: time.Duration(t.GetCpu()), PeakMemory: t.GetPeakMemory()}, Slow: slowSteps(t),
+
+		Error: newTaskError(t.GetId(), t.GetError()), Causes: t.GetCauses(), Heard: t.GetHeard(),
+		Cautions: t.GetCautions().GetCodes(), RetryRefusal: t.GetCautions().GetRefusal(), KeySince: t.GetCautions().GetKeySince(),
+
+		RanAt: unixTime(t.GetRanAt()), ResultGone: t.GetResultGone(), FilesGone: t.GetFilesGone(),
+		CreatedBytes: int64(t.GetFiles().GetSize()), Discarded: t.GetDiscarded(), Notice: t.GetNotice(),
+		ReusedFrom: t.GetReusedFrom(), DuplicateSubtasks: t.GetDuplicateSubtasks(),
+		sentUnordered: t.GetSentUnordered(), sentNothing: t.GetSentNothing(),
 	}
+	info.Labels, _ = kinds.SplitCapabilities(t.GetNeeds())
+	if info.Queue != "" { // changes of a namespace have no queue and no kind
+		info.Kind = string(kinds.Of(t.GetKind(), info.Handler).Name)
+	}
+	if info.ReusedFrom == "" { // otherwise the change belongs to the earlier job
+		info.ChangedFile = t.GetLeft().GetChangedCommon()
+	}
+	if p := t.GetProgress(); p != nil {
+		info.Progress = newProgress(p)
+	}
+	for _, e := range t.GetEarlier() {
+		info.Earlier = append(info.Earlier, EarlierAttempt{
+			Number: int(e.GetAttempt()), Stdout: string(e.GetStdout()), Stderr: string(e.GetStderr()),
+			Error: newTaskError(info.ID, e.GetError()), Usage: newUsage(e.GetUsage()),
+		})
+	}
+	info.readTimes(t)
+	info.readOutput(t)
+	info.readResults(t)
+	return info
+}
+
+// readOutput copies the standard output and standard error of a task.
+func (i *Info) readOutput(t *api.Task) {
+	i.Stdout, i.Stderr = string(t.GetStdout()), string(t.GetStderr())
+	// With ResultGone, the farm sets StdoutCut only for clients that do not know ResultGone.
+	i.StdoutCut = t.GetStdoutCut() && !t.GetResultGone()
+	i.StderrCut = t.GetStderrCut()
+	i.StdoutBytes, i.StderrBytes = int64(t.GetStdoutBytes()), int64(t.GetStderrBytes())
+	i.StdoutEnd = record.EndAfter(t.GetStdout(), t.GetStdoutEnd(), t.GetStdoutBytes())
+	i.StderrEnd = record.EndAfter(t.GetStderr(), t.GetStderrEnd(), t.GetStderrBytes())
+}
+
+// readResults copies the value of a task, or the results and failures of its inputs.
+func (i *Info) readResults(t *api.Task) {
+	i.Value, i.Type, i.encoded = t.GetValue(), t.GetType(), t.GetEncoded()
 	i.Missing, i.Shown = t.GetValueMissing(), string(t.GetValueShown())
 	if t.GetLargeResult() != nil {
 		i.Missing = fmt.Sprintf("it is too large for a list: farm task show %s prints it", i.ID)
 	}
-	i.RanAt, i.ResultGone, i.FilesGone = unixTime(t.GetRanAt()), t.GetResultGone(), t.GetFilesGone()
-	// With ResultGone, the farm sets StdoutCut only for clients that do not know ResultGone.
-	i.StdoutCut = i.StdoutCut && !i.ResultGone
-	i.StdoutBytes, i.StderrBytes = int64(t.GetStdoutBytes()), int64(t.GetStderrBytes())
-	i.StdoutEnd, i.StderrEnd = record.EndAfter(t.GetStdout(), t.GetStdoutEnd(), t.GetStdoutBytes()), record.EndAfter(t.GetStderr(), t.GetStderrEnd(), t.GetStderrBytes())
-	i.Source, i.Heard = t.GetSource(), t.GetHeard()
-	i.Cautions, i.RetryRefusal = t.GetCautions().GetCodes(), t.GetCautions().GetRefusal()
-	i.KeySince = t.GetCautions().GetKeySince()
-	i.Imports, i.RerunBy, i.Blocked = t.GetImports(), t.GetRerunBy(), t.GetBlocked()
-	i.Waiting, i.Queue, i.Key, i.UniqueKey = t.GetWaiting(), t.GetQueue(), t.GetKey(), t.GetUnique()
-	i.Alone, i.encoded = t.GetAlone(), t.GetEncoded()
 	if exact := t.GetExact(); len(exact) == 1 && len(t.GetResults()) == 0 { // the exact value of a cell
 		i.takeExact(exact[0])
-	}
-	i.sentUnordered, i.sentNothing = t.GetSentUnordered(), t.GetSentNothing()
-	i.readTimes(t)
-	i.Usage = Usage{time.Duration(t.GetCpu()), t.GetPeakMemory()}
-	i.CheckpointBytes, i.CheckpointSaved = int64(t.GetCheckpointBytes()), unixTime(t.GetCheckpointSaved())
-	i.Slow = slowSteps(t)
-	i.Method, i.DeploymentVersion, i.Order = t.GetMethod(), t.GetDeploymentVersion(), t.GetOrder()
-	i.ReusedFrom = t.GetReusedFrom()
-	i.DuplicateSubtasks = t.GetDuplicateSubtasks()
-	i.Timer, i.RepliesTo, i.Reply = t.GetTimer(), t.GetRepliesTo(), t.GetReply()
-	i.Grants, i.CreatedBytes = grantsIn(t.GetNeeds()), int64(t.GetFiles().GetSize())
-	i.Discarded, i.Notice = t.GetDiscarded(), t.GetNotice()
-	if t.GetReusedFrom() == "" { // otherwise the change belongs to the earlier job
-		i.ChangedFile = t.GetLeft().GetChangedCommon()
-	}
-	i.Labels, _ = kinds.SplitCapabilities(t.GetNeeds())
-	i.Handler = kinds.HandlerIn(t.GetNeeds())
-	if i.Queue != "" { // changes of a namespace have no queue and no kind
-		i.Kind = string(kinds.Of(t.GetKind(), i.Handler).Name)
 	}
 	if len(i.Value) == 0 {
 		i.Value = nil
@@ -529,18 +565,10 @@ func newInfo(t *api.Task) *Info {
 	}
 	// These inputs have succeeded, but their results have no JSON.
 	for _, f := range t.GetMissing() {
-		if k := int(f.GetIndex()); k < len(i.Results) {
-			i.Results[k] = nil
+		if index := int(f.GetIndex()); index < len(i.Results) {
+			i.Results[index] = nil
 		}
 	}
-	if p := t.GetProgress(); p != nil {
-		i.Progress = newProgress(p)
-	}
-	i.Error = newTaskError(i.ID, t.GetError())
-	for _, e := range t.GetEarlier() {
-		i.Earlier = append(i.Earlier, EarlierAttempt{int(e.GetAttempt()), string(e.GetStdout()), string(e.GetStderr()), newTaskError(i.ID, e.GetError()), newUsage(e.GetUsage())})
-	}
-	return i
 }
 
 func newTaskError(task string, e *api.TaskError) *TaskError {
@@ -668,27 +696,35 @@ type Job struct {
 func (j *Job) Computed() uint64 { return j.Done - j.Reused }
 
 func newJob(j *api.Job) *Job {
-	job := &Job{ID: j.GetId(), By: j.GetBy(), State: j.GetState(), Total: j.GetTotal(), Spawned: j.GetSpawned(), Succeeded: j.GetSucceeded(), Failed: j.GetFailed(),
-		Folds: j.GetFolds(), Folded: j.GetFolded(), FoldFailed: j.GetFoldFailed(), LastFold: j.GetLastFold(), FirstError: j.GetFirstError(),
-		Inputs: j.GetInputs(), Done: j.GetDone(), Retries: j.GetRetries(), Incomplete: record.JobOf(j).Incomplete,
-		CPUSeconds: float64(j.GetCpuMicros()) / 1e6, PeakMemory: j.GetPeakMemory(), Created: unixTime(j.GetCreated()), Finished: unixTime(j.GetFinished())}
-	job.Cancelled, job.FoldCancelled, job.Cancelling = j.GetCancelled(), j.GetFoldCancelled(), j.GetCancelling()
-	job.Concurrency, job.Attendance = int(j.GetConcurrency()), Attendance(j.GetAttendance())
-	job.DiscardedFiles, job.MoreDiscarded = j.GetDiscardedFiles(), j.GetMoreDiscarded()
-	job.StopAfter, job.Stopped, job.StoppedAt = int(j.GetStopAfter()), j.GetStopped(), j.GetStoppedAt()
-	job.Rate, job.StoredBytes, job.Running, job.Waiting = j.GetRate(), int64(j.GetStoredBytes()), j.GetRunning(), newJobWait(j.GetWaiting())
-	job.FoldNamespace, job.FoldCall = j.GetFoldNamespace(), j.GetSpec().GetFoldCall()
-	job.Disturbed, job.OutOfOrder = j.GetDisturbed(), j.GetOutOfOrder()
-	job.LeastRetries, job.lists = int(j.GetLeastRetries()), newJobLists(j)
-	job.SecondAttempts, job.SecondAttemptsWon, job.ExtraTime = j.GetSecondAttempts(), j.GetSecondAttemptsWon(), time.Duration(j.GetExtraTime())
-	job.Reuse, job.Reused = j.GetReuses(), j.GetReused()
-	job.Skipped, job.SkippedTasks = j.GetSkipped(), j.GetSkippedTasks()
-	if s := j.GetSpec(); s != nil {
-		job.KeepFailedFiles = s.KeepFailedFiles
-		job.Kind, job.Call, job.Command = string(kinds.Of(s.Kind, s.Handler).Name), cmp.Or(s.Call, s.Handler), argv.Quote(s.Argv)
-		job.Folder, job.Unseen = s.Here.GetFolder().GetPath(), j.GetUnseen()
-		job.Parameters, job.KeepFiles = strings.Join(s.Parameters, ","), s.KeepsFiles()
-		job.ProgramBytes, job.SharedBytes = storedProgram(s.Attached.GetProgram()).Size(), int64(s.Attached.GetShared().GetSize())
+	job := &Job{
+		ID: j.GetId(), By: j.GetBy(), State: j.GetState(), Created: unixTime(j.GetCreated()), Finished: unixTime(j.GetFinished()),
+		Incomplete: record.JobOf(j).Incomplete, Cancelling: j.GetCancelling(), Attendance: Attendance(j.GetAttendance()),
+
+		Total: j.GetTotal(), Spawned: j.GetSpawned(), Succeeded: j.GetSucceeded(), Failed: j.GetFailed(),
+		Cancelled: j.GetCancelled(), SkippedTasks: j.GetSkippedTasks(), FirstError: j.GetFirstError(),
+		Inputs: j.GetInputs(), Done: j.GetDone(), Skipped: j.GetSkipped(), Reuse: j.GetReuses(), Reused: j.GetReused(),
+
+		FoldNamespace: j.GetFoldNamespace(), FoldCall: j.GetSpec().GetFoldCall(), LastFold: j.GetLastFold(),
+		Folds: j.GetFolds(), Folded: j.GetFolded(), FoldFailed: j.GetFoldFailed(), FoldCancelled: j.GetFoldCancelled(),
+		Disturbed: j.GetDisturbed(), OutOfOrder: j.GetOutOfOrder(),
+
+		Retries: j.GetRetries(), LeastRetries: int(j.GetLeastRetries()), Concurrency: int(j.GetConcurrency()),
+		StopAfter: int(j.GetStopAfter()), Stopped: j.GetStopped(), StoppedAt: j.GetStoppedAt(),
+		SecondAttempts: j.GetSecondAttempts(), SecondAttemptsWon: j.GetSecondAttemptsWon(), ExtraTime: time.Duration(j.GetExtraTime()),
+
+		CPUSeconds: float64(j.GetCpuMicros()) / 1e6, PeakMemory: j.GetPeakMemory(), StoredBytes: int64(j.GetStoredBytes()),
+		DiscardedFiles: j.GetDiscardedFiles(), MoreDiscarded: j.GetMoreDiscarded(),
+		Rate: j.GetRate(), Running: j.GetRunning(), Waiting: newJobWait(j.GetWaiting()), lists: newJobLists(j),
+	}
+	if spec := j.GetSpec(); spec != nil {
+		job.Kind = string(kinds.Of(spec.Kind, spec.Handler).Name)
+		job.Call = cmp.Or(spec.Call, spec.Handler)
+		job.Command = argv.Quote(spec.Argv)
+		job.Parameters = strings.Join(spec.Parameters, ",")
+		job.Folder, job.Unseen = spec.Here.GetFolder().GetPath(), j.GetUnseen()
+		job.KeepFiles, job.KeepFailedFiles = spec.KeepsFiles(), spec.KeepFailedFiles
+		job.ProgramBytes = storedProgram(spec.Attached.GetProgram()).Size()
+		job.SharedBytes = int64(spec.Attached.GetShared().GetSize())
 	}
 	return job
 }
@@ -801,9 +837,13 @@ type SetAside struct {
 type TaskCounts struct{ Queued, Running, Succeeded, Failed, Cancelled uint64 }
 
 func newStatus(s *api.Status) *Status {
-	// A farm of the first release states no level.
-	out := &Status{Leader: s.GetLeader(), Term: s.GetTerm(), Level: max(1, int(s.GetLevel())), Full: s.GetFull(), Security: newSecurity(s.GetSecurity()),
-		Tasks: TaskCounts{s.GetQueued(), s.GetRunning(), s.GetSucceeded(), s.GetFailed(), s.GetCancelled()}}
+	out := &Status{
+		Leader: s.GetLeader(), Term: s.GetTerm(), Full: s.GetFull(), Security: newSecurity(s.GetSecurity()),
+		Level:    max(1, int(s.GetLevel())), // a farm of the first release states no level
+		Tasks:    TaskCounts{Queued: s.GetQueued(), Running: s.GetRunning(), Succeeded: s.GetSucceeded(), Failed: s.GetFailed(), Cancelled: s.GetCancelled()},
+		Problems: newProblems(s), Examined: s.GetExamined(), FileRoom: payload.FileSpace(s),
+		Retention: newRetention(s.GetRetention()), RestoredFrom: unixTime(s.GetRestoredFrom()),
+	}
 	for _, n := range s.GetNodes() {
 		out.Nodes = append(out.Nodes, NodeStatus{ID: n.Id, Raft: n.Raft, API: n.Api, PID: int(n.Pid), Role: n.Role, Voter: n.Voter,
 			Applied: n.Applied, Hash: n.Hash, Reachable: n.Reachable, Version: n.Version, Refused: n.Refused, Withdrawn: n.Withdrawn, Goroutines: int(n.Goroutines), Level: levelOf(n),
@@ -812,9 +852,7 @@ func newStatus(s *api.Status) *Status {
 			out.Time = unixTime(n.Clock - n.ClockAhead)
 		}
 	}
-	out.Problems, out.Examined, out.FileRoom = newProblems(s), s.GetExamined(), payload.FileSpace(s)
-	out.Retention = newRetention(s.GetRetention())
-	out.HeldBackBy, out.RestoredFrom = heldBackBy(out), unixTime(s.GetRestoredFrom())
+	out.HeldBackBy = heldBackBy(out)
 	for _, q := range s.GetQueues() {
 		out.Queues = append(out.Queues, newQueue(q))
 	}

@@ -15,6 +15,10 @@ import (
 	"farm/internal/base/text/plainjson"
 )
 
+// The input of a handler travels as JSON, which silently drops or changes some Go values, such as
+// unexported fields and large integers in interfaces. This file encodes and decodes inputs, and
+// detects such losses.
+
 // encodeInput returns the JSON of a handler's input. It refuses text that JSON would change, and a
 // struct of which nothing would arrive.
 func encodeInput(in any) (json.RawMessage, error) {
@@ -37,7 +41,7 @@ func checkNotEmptied(v reflect.Value) error {
 		return nil
 	}
 	var shape jsonShape
-	shape.inspect(v.Type(), false)
+	shape.inspect(v.Type(), false /* addressable */)
 	return shape.loss
 }
 
@@ -76,8 +80,8 @@ func checkNumbers[In any](j json.RawMessage) error {
 	return nil
 }
 
-// withNumbers returns the value of a valid JSON text, with the digits of its numbers.
-func withNumbers(j []byte) (v any) {
+// decodeKeepingDigits returns the value of a valid JSON text, with the digits of its numbers.
+func decodeKeepingDigits(j []byte) (v any) {
 	_ = numberDecoder(j).Decode(&v)
 	return v
 }
@@ -116,15 +120,15 @@ func (s *jsonShape) inspect(t reflect.Type, addressable bool) {
 	}
 	switch t.Kind() {
 	case reflect.Pointer, reflect.Slice:
-		s.inspect(t.Elem(), true)
+		s.inspect(t.Elem(), true /* addressable */)
 	case reflect.Array:
 		s.inspect(t.Elem(), addressable)
 	case reflect.Map:
-		s.inspect(t.Elem(), false)
+		s.inspect(t.Elem(), false /* addressable */)
 	case reflect.Struct:
 		s.inspectFields(t, addressable)
 		if s.loss == nil {
-			s.loss = checkNames(t)
+			s.loss = checkJSONNames(t)
 		}
 	case reflect.Interface:
 		s.hasAny = true
@@ -136,6 +140,8 @@ func (s *jsonShape) inspect(t reflect.Type, addressable bool) {
 	}
 }
 
+// inspectFields is inspect for the fields of a struct. A field that JSON cannot show is a loss,
+// unless its tag skips it or it can hold no data.
 func (s *jsonShape) inspectFields(t reflect.Type, addressable bool) {
 	for i := range t.NumField() {
 		switch f := t.Field(i); {
@@ -153,9 +159,9 @@ func droppedField(t reflect.Type, f reflect.StructField) error {
 	return fmt.Errorf("JSON drops the unexported field %s of %v; export it, or give it the tag `json:\"-\"`", f.Name, t)
 }
 
-// checkNames returns an error if two fields of a struct have the same name in JSON, which then
+// checkJSONNames returns an error if two fields of a struct have the same name in JSON, which then
 // drops one or both. It includes the fields of embedded structs.
-func checkNames(t reflect.Type) error {
+func checkJSONNames(t reflect.Type) error {
 	for _, f := range jsonfields.All(t, jsonfields.Reflected) {
 		if f.Rival == nil { // no other field has this name
 			continue
@@ -163,13 +169,13 @@ func checkNames(t reflect.Type) error {
 		paths := [][]int{f.Path, f.Rival}
 		slices.SortFunc(paths, slices.Compare)
 		const text = "JSON cannot carry both of the fields %s and %s, because each has the name %q; give one of them another name with a tag"
-		return fmt.Errorf(text, selector(t, paths[0]), selector(t, paths[1]), f.Key)
+		return fmt.Errorf(text, fieldSelector(t, paths[0]), fieldSelector(t, paths[1]), f.Key)
 	}
 	return nil
 }
 
-// selector returns the names of the fields on a path, as in Base.ID.
-func selector(t reflect.Type, path []int) string {
+// fieldSelector returns the names of the fields on a path, as in Base.ID.
+func fieldSelector(t reflect.Type, path []int) string {
 	var names []string
 	for i := range path {
 		names = append(names, t.FieldByIndex(path[:i+1]).Name)
@@ -184,10 +190,11 @@ func checkInheritedEncoding(t reflect.Type) error {
 	if t.Kind() != reflect.Struct {
 		return nil
 	}
-	var embedded, other *reflect.StructField
+	var embedded *reflect.StructField // has its own JSON
+	var other *reflect.StructField    // would be lost
 	for i := range t.NumField() {
 		switch f := t.Field(i); {
-		case f.Anonymous && f.Type.Kind() != reflect.Pointer && encodesItself(f.Type, true):
+		case f.Anonymous && f.Type.Kind() != reflect.Pointer && encodesItself(f.Type, true /* addressable */):
 			embedded = &f
 		case jsonfields.MayShow(t, i):
 			other = &f
@@ -196,10 +203,11 @@ func checkInheritedEncoding(t reflect.Type) error {
 	if embedded == nil || other == nil {
 		return nil
 	}
-	whole, _ := json.Marshal(reflect.New(t).Interface()) // an error leaves the text empty
-	part, _ := json.Marshal(reflect.New(embedded.Type).Interface())
-	isObject := bytes.HasPrefix(whole, []byte("{")) // a method of the struct can add the other fields unless they are zero
-	if len(whole) == 0 || isObject || !bytes.Equal(whole, part) {
+	// Reflection cannot tell whether a method is inherited, so compare the JSON of the zero values.
+	structJSON, _ := json.Marshal(reflect.New(t).Interface()) // an error leaves the text empty
+	embeddedJSON, _ := json.Marshal(reflect.New(embedded.Type).Interface())
+	isObject := bytes.HasPrefix(structJSON, []byte("{")) // a method of the struct can add the other fields unless they are zero
+	if len(structJSON) == 0 || isObject || !bytes.Equal(structJSON, embeddedJSON) {
 		return nil
 	}
 	return fmt.Errorf("JSON drops the field %s of %v, because that struct has the methods of the embedded %v; give the embedded field a name", other.Name, t, embedded.Type)

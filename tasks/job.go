@@ -76,11 +76,11 @@ func jobOrError(j record.Job, err error) (*Job, error) {
 //
 // It serves farm's own tools, and other programs do not need it.
 func (c *Client) MapOptions(ctx context.Context, id string) (*Task, error) {
-	t, err := c.farm.TaskWithOptions(ctx, record.TaskID(id, 0))
+	firstTask, err := c.farm.TaskWithOptions(ctx, record.TaskID(id, 0))
 	switch {
 	case err != nil && !errors.Is(err, ErrNotFound) && !errors.Is(err, ErrDenied):
 		return nil, err
-	case t.GetJob() != id:
+	case firstTask.GetJob() != id: // the task is missing, or belongs to something else
 		return nil, nil
 	}
 	job, err := c.farm.Job(ctx, id)
@@ -88,10 +88,13 @@ func (c *Client) MapOptions(ctx context.Context, id string) (*Task, error) {
 		return nil, err
 	}
 	// Retries of the job can have changed the limits.
-	o, changed := optionsOf(newInfo(t), t.GetOptions()), job.GetChanged()
-	o.Timeout, o.Retries = cmp.Or(time.Duration(changed.GetTimeout()), o.Timeout), max(o.Retries, int(job.GetLeastRetries()))
-	o.CPUs, o.Memory = cmp.Or(int(changed.GetCpus()), o.CPUs), cmp.Or(changed.GetMemory(), o.Memory)
-	return o, nil
+	options := optionsOf(newInfo(firstTask), firstTask.GetOptions())
+	changed := job.GetChanged()
+	options.Timeout = cmp.Or(time.Duration(changed.GetTimeout()), options.Timeout)
+	options.Retries = max(options.Retries, int(job.GetLeastRetries()))
+	options.CPUs = cmp.Or(int(changed.GetCpus()), options.CPUs)
+	options.Memory = cmp.Or(changed.GetMemory(), options.Memory)
+	return options, nil
 }
 
 // JobFilter selects jobs. Each field that is not empty is a condition.
@@ -111,7 +114,7 @@ func (c *Client) Jobs(ctx context.Context, f JobFilter) ([]*Job, error) {
 // older jobs. It is empty if there are none.
 func (c *Client) JobPage(ctx context.Context, f JobFilter, cursor string) (jobs []*Job, next string, err error) {
 	q := &api.ListJobs{State: f.State, Limit: uint32(max(f.Limit, 0)), Cursor: cursor}
-	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ListJobs{ListJobs: q}}, false)
+	r, err := c.do(ctx, &api.Call{Op: &api.Call_ListJobs{ListJobs: q}})
 	if err != nil {
 		return nil, "", fmt.Errorf("list jobs: %w", err)
 	}
@@ -162,7 +165,7 @@ func (c *Client) RetryJobWithTimeout(ctx context.Context, id string, o RetryOpti
 		return nil, err
 	}
 	retry := record.Retry{CPUs: o.CPUs, Memory: o.Memory, Timeout: timeout, LeastTimeout: o.LeastTimeout, Round: o.Number}
-	retried, err := jobOrError(c.farm.RetryJob(ctx, job, false, retry))
+	retried, err := jobOrError(c.farm.RetryJob(ctx, job, false /* resume */, retry))
 	repeated := o.Number != 0 && o.Number <= job.Retries // the retry with this number had begun before
 	if err != nil || repeated || job.Failed+job.FoldFailed == 0 {
 		return retried, err
@@ -177,7 +180,7 @@ func (c *Client) checkRetried(ctx context.Context, before record.Job, after *Job
 	switch {
 	case after.Failed+after.FoldFailed == 0:
 		return nil
-	case after.Retries == before.Retries:
+	case after.Retries == before.Retries: // the farm has begun no retry
 		return fmt.Errorf("retry job %s: %w: nothing runs again, because farm no longer keeps the failed tasks: %s", after.ID, ErrNotFound, remedy)
 	}
 	for _, err := range c.JobHandle(after.ID).Failures(ctx) {
@@ -198,9 +201,6 @@ func (c *Client) checkRetried(ctx context.Context, before record.Job, after *Job
 func (c *Client) ResumeJob(ctx context.Context, id string) (*Job, error) {
 	return jobOrError(c.farm.ResumeJob(ctx, id, record.Retry{}))
 }
-
-// watchJobEvery is the interval at which JobHandle.Watch asks for the job.
-const watchJobEvery = 500 * time.Millisecond
 
 // Handle returns a handle of the map's job.
 func (r *MapRun) Handle() *JobHandle { return r.c.JobHandle(r.ID) }

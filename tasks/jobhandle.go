@@ -35,6 +35,9 @@ func (h *JobHandle) Wait(ctx context.Context) (*Job, error) {
 	return jobOrError(h.c.farm.WaitJob(ctx, h.ID))
 }
 
+// watchJobEvery is the interval at which JobHandle.Watch asks for the job.
+const watchJobEvery = 500 * time.Millisecond
+
 // Watch yields the job now and each time its counts have changed. The last element is the
 // finished job, or an error.
 func (h *JobHandle) Watch(ctx context.Context) iter.Seq2[*Job, error] {
@@ -76,8 +79,8 @@ func (h *JobHandle) Watch(ctx context.Context) iter.Seq2[*Job, error] {
 // if farm no longer keeps the tasks or no map created them.
 func (h *JobHandle) Results(ctx context.Context) iter.Seq2[json.RawMessage, error] {
 	return func(yield func(json.RawMessage, error) bool) {
-		if err := job.Results(ctx, h.c.farm, h.ID, false, valuesTo(yield)); err != nil {
-			yield(nil, fmt.Errorf("results of job %s: %w", h.ID, exported(err)))
+		if err := job.Results(ctx, h.c.farm, h.ID, false /* keepInputs */, valuesTo(yield)); err != nil {
+			yield(nil, fmt.Errorf("results of job %s: %w", h.ID, publicError(err)))
 		}
 	}
 }
@@ -91,9 +94,9 @@ func (h *JobHandle) Results(ctx context.Context) iter.Seq2[json.RawMessage, erro
 // before farm recorded failures, Failures yields nothing.
 func (h *JobHandle) Failures(ctx context.Context) iter.Seq2[*InputError, error] {
 	return func(yield func(*InputError, error) bool) {
-		lost := uint64(0)
+		var lost uint64 // failed tasks that farm no longer keeps
 		for from := uint64(0); ; {
-			r, err := h.c.conn.Do(ctx, &api.Call{Op: &api.Call_ListFailures{ListFailures: &api.ListFailures{Job: h.ID, From: from}}}, false)
+			r, err := h.c.do(ctx, &api.Call{Op: &api.Call_ListFailures{ListFailures: &api.ListFailures{Job: h.ID, From: from}}})
 			if err != nil {
 				yield(nil, fmt.Errorf("failures of job %s: %w", h.ID, err))
 				return
@@ -105,7 +108,7 @@ func (h *JobHandle) Failures(ctx context.Context) iter.Seq2[*InputError, error] 
 			}
 			lost += r.GetFailures().GetLost()
 			from = r.GetFailures().GetNext()
-			if from == 0 {
+			if from == 0 { // the last page
 				break
 			}
 		}

@@ -29,14 +29,16 @@ type JobWait struct {
 }
 
 func newJobWait(w *api.JobWait) JobWait {
-	return JobWait{w.GetCause(), w.GetText(), w.GetRemedy(), w.GetStuck(), w.GetFold(), w.GetTasks(), w.GetTask(), w.GetQueue()}
+	return JobWait{Cause: w.GetCause(), Text: w.GetText(), Remedy: w.GetRemedy(), Stuck: w.GetStuck(),
+		Fold: w.GetFold(), Tasks: w.GetTasks(), Task: w.GetTask(), Queue: w.GetQueue()}
 }
 
 // WaitText returns a sentence that says why the job waits and what would help, or "".
 //
 // It serves farm's own tools, and other programs do not need it.
 func (j *Job) WaitText() string {
-	w, who := j.Waiting, "job "+j.ID
+	w := j.Waiting
+	who := "job " + j.ID
 	switch {
 	case w.Cause == "":
 		return ""
@@ -65,13 +67,13 @@ func (c *Client) InspectJob(ctx context.Context, id string) (*Job, error) {
 // many inputs have ended as run at once, and if a straggler has already run for longer than the
 // estimate. The job must come from InspectJob or Jobs.
 func (j *Job) TimeFor(inputs uint64) time.Duration {
-	const longest = 100 * 365 * 24 * time.Hour
+	const longest = 100 * 365 * 24 * time.Hour // keeps the estimate within the range of time.Duration
 	hasPace := j.Rate > 0 && j.Running > 0 && 2*(j.Succeeded+j.Failed) >= j.Running
 	if !hasPace || j.Waiting.Cause == string(waiting.EarlierJob) {
 		return 0
 	}
 	estimate := time.Duration(min(float64(inputs)/j.Rate, longest.Seconds()) * float64(time.Second))
-	if late := j.Stragglers(); len(late) > 0 && late[0].Age > estimate {
+	if stragglers := j.Stragglers(); len(stragglers) > 0 && stragglers[0].Age > estimate {
 		return 0
 	}
 	return estimate
@@ -100,12 +102,12 @@ func (c *Client) RemoveJob(ctx context.Context, id string) error {
 }
 
 func (c *Client) removeJob(ctx context.Context, id string) error {
-	_, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_GetJob{GetJob: &api.GetJob{Id: id}}}, false)
+	_, err := c.do(ctx, &api.Call{Op: &api.Call_GetJob{GetJob: &api.GetJob{Id: id}}})
 	existed := err == nil
 	if !existed && !errors.Is(err, ErrNotFound) {
 		return err
 	}
-	_, err = c.conn.Do(ctx, &api.Call{Op: &api.Call_RemoveJob{RemoveJob: &api.RemoveJob{Id: id}}}, true)
+	_, err = c.doLong(ctx, &api.Call{Op: &api.Call_RemoveJob{RemoveJob: &api.RemoveJob{Id: id}}})
 	if existed && errors.Is(err, ErrNotFound) { // the call was repeated after it had succeeded
 		return nil
 	}

@@ -62,12 +62,13 @@ func newJobLists(j *api.Job) *jobLists {
 		l.stages = append(l.stages, newJob(stage))
 	}
 	for _, w := range j.Workers {
-		l.workers = append(l.workers, JobWorker{w.Id, w.Done, w.Failures, time.Duration(w.Mean), w.Rests})
+		l.workers = append(l.workers, JobWorker{ID: w.Id, Done: w.Done, Failures: w.Failures, Mean: time.Duration(w.Mean), Rests: w.Rests})
 	}
 	for _, s := range j.Stragglers {
 		remedy := warning.StragglerRemedy(warning.Straggler{Job: s.Job, Task: s.Task, Worker: s.Worker, Node: s.Node, Inputs: s.Inputs,
 			Age: time.Duration(s.Age), WillYield: s.WillYield, CanSpeculate: s.CanSpeculate, FailedOn: s.FailedOn})
-		l.stragglers = append(l.stragglers, Straggler{s.Task, s.Worker, s.Node, s.First, s.Inputs, s.Input, time.Duration(s.Age), time.Duration(s.Typical), remedy})
+		l.stragglers = append(l.stragglers, Straggler{Task: s.Task, Worker: s.Worker, Node: s.Node, First: s.First, Inputs: s.Inputs,
+			Input: s.Input, Age: time.Duration(s.Age), Typical: time.Duration(s.Typical), remedy: remedy})
 	}
 	return l
 }
@@ -101,7 +102,8 @@ func (j *Job) Suspects() (workers []string, retries int) {
 		}
 	}
 	retries = len(workers) + 1 // a job that has stopped early may not have met all broken machines
-	isSpoiled := j.Failed > j.Cancelled+j.SkippedTasks && j.Kind != string(kinds.Cell) && j.LeastRetries < retries
+	hasFailedInputs := j.Failed > j.Cancelled+j.SkippedTasks
+	isSpoiled := hasFailedInputs && j.Kind != string(kinds.Cell) && j.LeastRetries < retries
 	if !isSpoiled || len(workers) == 0 || len(workers) == len(j.Workers()) {
 		return nil, 0
 	}

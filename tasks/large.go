@@ -16,7 +16,10 @@ import (
 
 // A large value does not fit into a request. The client cuts it into chunks and uploads them first,
 // and the request has only their manifest, the list of their hashes. An item is one stored entry of
-// a namespace, such as a variable, whose key then begins with "v/".
+// a namespace, such as a variable.
+
+// variablePrefix begins the key of each item that is a variable. Its name follows.
+const variablePrefix = "v/"
 
 // Limits of large values, which travel in chunks.
 const (
@@ -32,8 +35,8 @@ const (
 	// maxImportChange is the greatest size of the keys, small values and manifests of an import, in
 	// bytes.
 	maxImportChange = 1 << 20
-	// maxExportTries is how often Export starts again because the namespace has changed.
-	maxExportTries = 5
+	// maxReadTries is the number of tries to read large values that change during their download.
+	maxReadTries = 5
 )
 
 // uploadChunks uploads all chunks of a request. The farm keeps the first ones until the last have
@@ -73,30 +76,30 @@ func (u *upload) send(ctx context.Context, c *Client) error {
 }
 
 // checkSize returns ErrLimit for a value that is too large for a set.
-func (x *sentValue) checkSize() error {
+func (v *sentValue) checkSize() error {
 	limit := MaxSetBytes
-	if x.unit { // a Go value in farm's own encoding, and not JSON
+	if v.isUnit { // a Go value in farm's own encoding, and not JSON
 		limit = MaxItemBytes
 	}
-	if x.size() > limit {
-		return fmt.Errorf("%w: the value has %d bytes, the limit is %d", ErrLimit, x.size(), limit)
+	if v.size() > limit {
+		return fmt.Errorf("%w: the value has %d bytes, the limit is %d", ErrLimit, v.size(), limit)
 	}
 	return nil
 }
 
 // addValue adds a value to a request as it was given. It uploads a large one first.
-func (c *Client) addValue(ctx context.Context, x *sentValue, q *api.SetKey) error {
+func (c *Client) addValue(ctx context.Context, sent *sentValue, q *api.SetKey) error {
 	maxPlain := maxPlainSet
-	if x.isShared { // the value goes to several namespaces
+	if sent.isShared { // the value goes to several namespaces
 		maxPlain = maxPlainPush
 	}
-	if x.size() <= maxPlain {
-		q.Json = x.whole()
+	if sent.size() <= maxPlain {
+		q.Json = sent.bytes()
 		return nil
 	}
-	x.split.Do(func() { x.asGiven.setChunks(transfer.Split(x.whole())) })
-	q.Parts = x.asGiven.manifest // the manifest of the chunks
-	return x.asGiven.send(ctx, c)
+	sent.splitOnce.Do(func() { sent.asGiven.setChunks(transfer.Split(sent.bytes())) })
+	q.Parts = sent.asGiven.manifest // the manifest of the chunks
+	return sent.asGiven.send(ctx, c)
 }
 
 // importItems returns the items for an import. It uploads large ones first.
@@ -113,44 +116,46 @@ func (n *Namespace) importItems(ctx context.Context, keys []string, items map[st
 		return nil, err
 	}
 	out := make([]*api.Item, len(keys))
-	var all []chunk.Chunk
-	for i, large := range selectImportChunks(keys, sizes) {
+	var allChunks []chunk.Chunk
+	for i, isChunked := range selectImportChunks(keys, sizes) {
 		out[i] = &api.Item{Key: keys[i]}
-		if !large {
+		if !isChunked {
 			out[i].Value = items[keys[i]]
 			continue
 		}
 		cutting := chunk.Short // the method of cutting decides the sizes of the chunks
-		if sizes[i] >= chunk.LargeBytes && strings.HasPrefix(keys[i], "v/") {
+		if sizes[i] >= chunk.LargeBytes && strings.HasPrefix(keys[i], variablePrefix) {
 			cutting = chunk.CuttingAt(level)
 		}
 		m, chunks := transfer.SplitVariable(items[keys[i]], cutting)
-		out[i].Parts, all = transfer.EncodeManifest(&m), append(all, chunks...)
+		out[i].Parts = transfer.EncodeManifest(&m)
+		allChunks = append(allChunks, chunks...)
 	}
-	return out, n.c.uploadChunks(ctx, all)
+	return out, n.c.uploadChunks(ctx, allChunks)
 }
 
 // selectImportChunks reports which items of an import travel in chunks. A namespace can have more
 // small values than fit into one change. Then the largest of them become chunks too.
 func selectImportChunks(keys []string, sizes []int) []bool {
-	const framing, manifest = 8, chunk.HashBytes + 8 // upper bounds for one item, in bytes
+	const framingBytes, manifestBytes = 8, chunk.HashBytes + 8 // upper bounds for one item, in bytes
 	chunked := chunk.SelectChunked(sizes, 0)
-	var small []int
-	total := 0
+	var small []int // the items that are no chunks, but larger than a manifest
+	total := 0      // size of the change
 	for i, size := range sizes {
 		if chunked[i] {
-			size = manifest * (1 + size/chunk.MinBytes)
-		} else if size > manifest {
+			size = manifestBytes * (1 + size/chunk.MinBytes)
+		} else if size > manifestBytes {
 			small = append(small, i)
 		}
-		total += framing + len(keys[i]) + size
+		total += framingBytes + len(keys[i]) + size
 	}
 	slices.SortStableFunc(small, func(a, b int) int { return sizes[b] - sizes[a] })
 	for _, i := range small {
 		if total <= maxImportChange {
 			break
 		}
-		chunked[i], total = true, total-sizes[i]+manifest
+		chunked[i] = true
+		total += manifestBytes - sizes[i]
 	}
 	return chunked
 }
@@ -172,29 +177,30 @@ func (n *Namespace) getNamespace(ctx context.Context, q *api.GetNamespace) (*api
 
 // readContents reads the items of the namespace and fetches the large ones whose keys are wanted.
 // The receipts, which record the named work that has run in the namespace, count as such an item.
+// If a chunk is gone because the namespace has changed, which is chunk.ErrMismatch, readContents
+// starts again.
 func (n *Namespace) readContents(ctx context.Context, wanted func(key string) bool) (*Contents, error) {
 	for try := 1; ; try++ {
 		ns, err := n.getNamespace(ctx, &api.GetNamespace{Name: n.name, Items: true, WholeRound: true, At: n.frozenAt, Receipts: wanted(receiptsItem)})
 		if err != nil {
 			return nil, err
 		}
-		c := &Contents{Version: ns.GetVersion(), Items: map[string][]byte{}}
-		for _, it := range ns.GetStored() {
-			c.Items[it.Key] = it.Value
-			if it.Parts == nil || !wanted(it.Key) {
+		contents := &Contents{Version: ns.GetVersion(), Items: map[string][]byte{}}
+		for _, item := range ns.GetStored() {
+			contents.Items[item.Key] = item.Value
+			if item.Parts == nil || !wanted(item.Key) {
 				continue
 			}
-			if c.Items[it.Key], err = n.c.conn.Download(ctx, it.Parts); err != nil {
+			if contents.Items[item.Key], err = n.c.conn.Download(ctx, item.Parts); err != nil {
 				break
 			}
 		}
 		switch {
 		case err == nil:
-			return n.withReceipts(ctx, c, ns)
+			return n.withReceipts(ctx, contents, ns)
 		case !errors.Is(err, chunk.ErrMismatch):
-			// ErrMismatch would mean that a chunk is gone, because the namespace has changed.
 			return nil, fmt.Errorf("namespace %s: %w", n.name, err)
-		case try == maxExportTries:
+		case try == maxReadTries:
 			return nil, fmt.Errorf("%w: namespace %s kept changing while it was read; try again", ErrConflict, n.name)
 		}
 	}

@@ -18,11 +18,11 @@ import (
 // other node ends the stream, and names the leader's address in its trailer. If that address is out
 // of reach, package relay connects through another node. Only one goroutine uses it.
 type leaderDialer struct {
-	conn  *conn.Conn
-	relay *relay.Dialer
-	next  string // address of the leader from a node's answer; empty: start with the client's node
-	// failed reports whether the last stream has failed before the leader's first answer.
-	failed bool
+	conn       *conn.Conn
+	relay      *relay.Dialer
+	leaderHint string // address of the leader from a node's answer; empty: start with the client's node
+	// lastFailed reports whether the last stream has failed before the leader's first answer.
+	lastFailed bool
 }
 
 func newLeaderDialer(c *conn.Conn, log *slog.Logger) *leaderDialer {
@@ -30,7 +30,7 @@ func newLeaderDialer(c *conn.Conn, log *slog.Logger) *leaderDialer {
 }
 
 func (d *leaderDialer) dial(ctx context.Context) (leaderstream.Stream, error) {
-	// Fails if another farm has taken over the addresses.
+	// Give up if another farm has taken over the addresses.
 	if err := d.conn.CheckSuccessor(); err != nil {
 		return nil, err
 	}
@@ -38,40 +38,41 @@ func (d *leaderDialer) dial(ctx context.Context) (leaderstream.Stream, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer conn.AwaitDialTurn(ctx, addr)()
+	endTurn := conn.AwaitDialTurn(ctx, addr)
+	defer endTurn()
 	client, err := d.conn.Dial(addr, grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(api.MaxWorkerMessage)), grpc.WithContextDialer(d.relay.Dial))
 	if err != nil {
 		return nil, err
 	}
 	context.AfterFunc(ctx, func() { client.Close() })
-	g, err := api.NewWorkersClient(client).Attach(d.conn.WithCluster(ctx), grpc.ForceCodecV2(text.NewCodec(text.Repair)))
+	stream, err := api.NewWorkersClient(client).Attach(d.conn.WithCluster(ctx), grpc.ForceCodecV2(text.NewCodec(text.Repair)))
 	if err != nil {
 		d.recordFailure(addr)
 		return nil, err
 	}
-	return &leaderStream{Workers_AttachClient: g, Probe: slowlink.NewProbe(g.Context()), d: d, addr: addr}, nil
+	return &leaderStream{Workers_AttachClient: stream, Probe: slowlink.NewProbe(stream.Context()), dialer: d, addr: addr}, nil
 }
 
 // recordFailure records that a stream has failed without an answer of a node.
 func (d *leaderDialer) recordFailure(addr string) {
-	d.failed = true
+	d.lastFailed = true
 	d.relay.Failed(addr)
 }
 
 // nextAddress returns the address for the next stream. After a failure it is that of the client's
 // node, which may be the leader behind a forwarded port.
 func (d *leaderDialer) nextAddress(ctx context.Context) (string, error) {
-	failed := d.failed
-	d.failed = false
-	if addr := d.next; addr != "" {
-		d.next = ""
+	failed := d.lastFailed
+	d.lastFailed = false
+	if addr := d.leaderHint; addr != "" {
+		d.leaderHint = ""
 		return addr, nil
 	}
-	own, leader, err := d.conn.WorkerAddresses(ctx)
-	if err != nil || leader == "" || leader == own || failed {
-		return own, err
+	connected, leader, err := d.conn.WorkerAddresses(ctx)
+	if err != nil || leader == "" || leader == connected || failed {
+		return connected, err
 	}
-	d.relay.Named(own, leader) // permits one attempt to reach the leader through that node
+	d.relay.Named(connected, leader) // permits one attempt to reach the leader through that node
 	return leader, nil
 }
 
@@ -80,7 +81,7 @@ func (d *leaderDialer) nextAddress(ctx context.Context) (string, error) {
 type leaderStream struct {
 	api.Workers_AttachClient
 	*slowlink.Probe
-	d        *leaderDialer
+	dialer   *leaderDialer
 	addr     string
 	welcomed bool // the leader has answered on this stream
 }
@@ -99,11 +100,11 @@ func (s *leaderStream) Recv() (*api.ToWorker, error) {
 		s.welcomed = true
 		return m, nil
 	}
-	if where := s.Trailer().Get(api.LeaderKey); len(where) == 1 {
-		s.d.next = where[0]
-		s.d.relay.Named(s.addr, where[0])
+	if leader := s.Trailer().Get(api.LeaderKey); len(leader) == 1 {
+		s.dialer.leaderHint = leader[0]
+		s.dialer.relay.Named(s.addr, leader[0])
 	} else if !s.welcomed {
-		s.d.recordFailure(s.addr)
+		s.dialer.recordFailure(s.addr)
 	}
 	return nil, err
 }

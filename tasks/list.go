@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"farm/internal/api"
@@ -39,20 +38,27 @@ func (c *Client) list(ctx context.Context, f Filter, brief bool, fn func(*api.Ta
 		if err != nil {
 			return fmt.Errorf("list tasks: %w", err)
 		}
-		if next == "" || wanted > 0 && len(first) >= wanted {
-			slices.Values(first)(fn) // pass each task to fn, until fn returns false
+		hasEnough := wanted > 0 && len(first) >= wanted
+		if next == "" || hasEnough {
+			for _, t := range first {
+				if !fn(t) {
+					break
+				}
+			}
 			return nil
 		}
 	}
 	seen := map[string]bool{} // a task can end between two requests, and listRecords starts again
-	once := func(t *api.Task) bool {
+	fnOnce := func(t *api.Task) bool {
 		repeated := seen[t.GetId()]
 		seen[t.GetId()] = true
 		return repeated || fn(t)
 	}
-	err := c.listIndexed(ctx, f, brief, once)
-	if !f.needsIndex() && (errors.Is(err, errIndexing) || errors.Is(err, ErrInvalid)) { // a search refuses some filters that the records accept
-		err = c.listRecords(ctx, f, brief, once)
+	err := c.listIndexed(ctx, f, brief, fnOnce)
+	// Fall back to the records while the index is incomplete, and for the filters that only a
+	// search refuses.
+	if !f.needsIndex() && (errors.Is(err, errIndexing) || errors.Is(err, ErrInvalid)) {
+		err = c.listRecords(ctx, f, brief, fnOnce)
 	}
 	if err != nil {
 		return fmt.Errorf("list tasks: %w", err)
@@ -112,12 +118,12 @@ func (c *Client) listRecords(ctx context.Context, f Filter, brief bool, fn func(
 
 // recordPage makes one request of listRecords.
 func (c *Client) recordPage(ctx context.Context, f Filter, brief bool, from string) (page []*api.Task, next string, err error) {
-	q, err := f.wire()
+	q, err := f.request()
 	if err != nil {
 		return nil, "", err
 	}
 	q.From, q.Limit, q.Brief = from, wireLimit(f.Limit), brief
-	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ListTasks{ListTasks: q}}, false)
+	r, err := c.do(ctx, &api.Call{Op: &api.Call_ListTasks{ListTasks: q}})
 	if err != nil {
 		return nil, "", err
 	}

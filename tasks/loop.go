@@ -12,6 +12,10 @@ import (
 	"farm/internal/work/warning"
 )
 
+// The farm runs a loop by itself, so the client only opens it, polls its record and reads its
+// results. That record is an api.Step with rounds. A poll asks for it without details, which are
+// the lists of namespaces and tasks.
+
 // Loop describes a step that the farm repeats, see StepOptions.Rounds.
 type Loop struct {
 	ID         string
@@ -64,16 +68,16 @@ type Loop struct {
 	StoresBecause      string        // why recent rounds were stored in spite of StoreEvery, or empty
 }
 
-func newLoop(x *api.Step) *Loop {
-	l := &Loop{ID: x.Id, Namespaces: x.Namespaces, Work: x.Work, State: State(x.State), Rounds: int(x.Rounds), Done: int(x.Done),
-		Stopping: x.Stopping, Agreed: x.Agreed, Cells: int(x.Cells), Messages: int(x.Messages), Problem: x.Problem,
-		Started: unixTime(x.Began), Changed: unixTime(x.Active)}
+func newLoop(record *api.Step) *Loop {
+	l := &Loop{ID: record.Id, Namespaces: record.Namespaces, Work: record.Work, State: State(record.State), Rounds: int(record.Rounds), Done: int(record.Done),
+		Stopping: record.Stopping, Agreed: record.Agreed, Cells: int(record.Cells), Messages: int(record.Messages), Problem: record.Problem,
+		Started: unixTime(record.Began), Changed: unixTime(record.Active)}
 	if l.State == Failed {
-		l.FailedRound = int(cmp.Or(x.FailedRound, x.Done+1))
+		l.FailedRound = int(cmp.Or(record.FailedRound, record.Done+1))
 	}
-	l.readStores(x)
-	l.readHistory(x)
-	for _, t := range x.Failed {
+	l.readStores(record)
+	l.readHistory(record)
+	for _, t := range record.Failed {
 		l.Failed = append(l.Failed, failureOf("task", t))
 	}
 	return l
@@ -85,40 +89,42 @@ func (l *Loop) Err() error {
 	case l.State != Failed && l.State != Cancelled:
 		return nil
 	case l.State == Failed && len(l.Failed) > 0:
-		return fmt.Errorf("loop %s has failed in round %d%s: %w", l.ID, max(l.FailedRound, l.Done+1), l.shownRound(), l.Failed[0])
+		return fmt.Errorf("loop %s has failed in round %d%s: %w", l.ID, max(l.FailedRound, l.Done+1), l.droppedRoundsNote(), l.Failed[0])
 	}
 	reason := &api.TaskError{Kind: "error", Message: l.Problem}
 	if l.State == Cancelled {
 		reason = &api.TaskError{Kind: "cancelled", Message: cmp.Or(l.Problem, "it was stopped")}
 	}
+	// Describe the loop as a finished task, to get a *TaskError.
 	end := newInfo(&api.Task{Id: l.ID, State: string(l.State), Error: reason})
 	return fmt.Errorf("loop %s has completed %d of %d rounds: %w", l.ID, l.Done, l.Rounds, end.Err())
 }
 
 // Loop returns the loop with an ID, or ErrNotFound.
 func (c *Client) Loop(ctx context.Context, id string) (*Loop, error) {
-	x, err := c.findLoop(ctx, id, true)
+	record, err := c.findLoop(ctx, id, true /* details */)
 	if err != nil {
 		return nil, err
 	}
-	return newLoop(x), nil
+	return newLoop(record), nil
 }
 
+// findLoop returns the record of a loop, or ErrNotFound.
 func (c *Client) findLoop(ctx context.Context, id string, details bool) (*api.Step, error) {
-	x, err := c.findStep(ctx, id, details)
-	if err == nil && x.GetRounds() == 0 { // a step without rounds is no loop
+	record, err := c.findStep(ctx, id, details)
+	if err == nil && record.GetRounds() == 0 { // a step without rounds is no loop
 		return nil, fmt.Errorf("%w: there is no loop %s", ErrNotFound, id)
 	}
-	return x, err
+	return record, err
 }
 
 // Loops returns the loops that run, have failed, or were stopped in the last 7 days, the oldest
 // first. They lack Failed, the warnings, the value and the figures of files. If their groups have
 // several MiB, the older ones also lack their namespaces.
 func (c *Client) Loops(ctx context.Context) (list []*Loop, err error) {
-	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ListLoops{ListLoops: &api.ListLoops{}}}, false)
-	for _, x := range r.GetLoops().GetLoops() {
-		list = append(list, newLoop(x))
+	r, err := c.do(ctx, &api.Call{Op: &api.Call_ListLoops{ListLoops: &api.ListLoops{}}})
+	for _, record := range r.GetLoops().GetLoops() {
+		list = append(list, newLoop(record))
 	}
 	return list, err
 }
@@ -128,9 +134,9 @@ func (c *Client) Loops(ctx context.Context) (list []*Loop, err error) {
 // most output. They lack Failed, the warnings and the value. DropLoop frees their space. Loops that
 // have ended below feature level 11 appear only if they have files.
 func (c *Client) FinishedLoops(ctx context.Context) (list []*Loop, err error) {
-	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ListLoops{ListLoops: &api.ListLoops{Finished: true}}}, false)
-	for _, x := range r.GetLoops().GetFinished() {
-		list = append(list, newLoop(x))
+	r, err := c.do(ctx, &api.Call{Op: &api.Call_ListLoops{ListLoops: &api.ListLoops{Finished: true}}})
+	for _, record := range r.GetLoops().GetFinished() {
+		list = append(list, newLoop(record))
 	}
 	return list, err
 }
@@ -139,36 +145,36 @@ func (c *Client) FinishedLoops(ctx context.Context) (list []*Loop, err error) {
 // another error it returns the last known state, or nil. watch receives the progress, and can be
 // nil.
 func (c *Client) WaitLoop(ctx context.Context, id string, watch func(*Loop)) (*Loop, error) {
-	x, err := c.findLoop(ctx, id, true)
+	record, err := c.findLoop(ctx, id, true /* details */)
 	if err != nil {
 		return nil, err
 	}
-	x, err = c.awaitLoop(ctx, x, watch)
-	l := newLoop(x)
+	record, err = c.awaitLoop(ctx, record, watch)
+	l := newLoop(record)
 	return l, cmp.Or(err, l.Err())
 }
 
 // awaitLoop follows a loop from a state with details. It returns the last known state, also with an
 // error.
-func (c *Client) awaitLoop(ctx context.Context, x *api.Step, watch func(*Loop)) (*api.Step, error) {
-	for began := time.Now(); State(x.State) == Running; {
+func (c *Client) awaitLoop(ctx context.Context, record *api.Step, watch func(*Loop)) (*api.Step, error) {
+	for began := time.Now(); State(record.State) == Running; {
 		if watch != nil {
-			watch(newLoop(x))
+			watch(newLoop(record))
 		}
-		pause(ctx, began) // sleeps for a time that grows with the wait
-		now, err := c.findLoop(ctx, x.Id, false)
-		if err == nil && State(now.State) != Running {
-			now, err = c.findLoop(ctx, x.Id, true)
+		pollPause(ctx, began) // sleeps for a time that grows with the wait
+		current, err := c.findLoop(ctx, record.Id, false /* details */)
+		if err == nil && State(current.State) != Running { // only the final state needs details
+			current, err = c.findLoop(ctx, record.Id, true /* details */)
 		}
 		if err != nil {
-			return x, err
+			return record, err
 		}
-		if State(now.State) == Running { // the answer has no details
-			now.Namespaces = x.Namespaces
+		if State(current.State) == Running { // the answer has no details
+			current.Namespaces = record.Namespaces
 		}
-		x = now
+		record = current
 	}
-	return x, nil
+	return record, nil
 }
 
 // DropLoop removes a loop with its waiting and failed tasks. The namespaces stay as they are, and
@@ -179,7 +185,7 @@ func (c *Client) DropLoop(ctx context.Context, id string) error {
 }
 
 func (c *Client) changeLoop(ctx context.Context, id string, change api.ChangeStep_Change) (*api.Step, error) {
-	if _, err := c.findLoop(ctx, id, false); err != nil {
+	if _, err := c.findLoop(ctx, id, false /* details */); err != nil {
 		return nil, err
 	}
 	return c.changeStep(ctx, id, change)
@@ -193,33 +199,33 @@ func (v *View) loop(ctx context.Context, t Task, o StepOptions) (*StepReport, er
 			return nil, err
 		}
 	}
-	x, err := v.openLoop(ctx, t, o)
+	record, err := v.openLoop(ctx, t, o)
 	if err != nil {
 		return nil, err
 	}
-	// A user who watches must read at once that the loop has not begun anew.
-	// A notice without a receiver goes into the report.
-	untold := slices.DeleteFunc(loopNotices(x), func(notice string) bool { return warning.Tell(ctx, notice) })
+	// Tell the user at once if the loop continues or is skipped. If the context has no receiver for
+	// that notice, it goes into the report.
+	untold := slices.DeleteFunc(loopNotices(record), func(notice string) bool { return warning.Tell(ctx, notice) })
 	report := &StepReport{ID: t.ID, Notices: untold}
 	if !o.Detach {
-		x, err = v.c.awaitLoop(ctx, x, o.Watch)
+		record, err = v.c.awaitLoop(ctx, record, o.Watch)
 	}
 	if err != nil && o.stopsLoop(ctx) {
-		x = cmp.Or(v.c.interruptLoop(ctx, t.ID, o.Watch), x)
+		record = cmp.Or(v.c.interruptLoop(ctx, t.ID, o.Watch), record)
 	}
-	report.Loop = newLoop(x)
+	report.Loop = newLoop(record)
 	report.Notices = append(report.Notices, report.Loop.RoundWarnings...)
 	if err != nil {
 		return report, err
 	}
-	for _, failed := range x.Failed {
-		// x.Tasks has the task of each namespace, so any other task is a message.
-		if !slices.Contains(x.Tasks, failed.Id) {
+	for _, failed := range record.Failed {
+		// record.Tasks has the task of each namespace, so any other task is a message.
+		if !slices.Contains(record.Tasks, failed.Id) {
 			report.Messages.Failed = append(report.Messages.Failed, failureOf("message", failed))
 		}
 	}
 	if o.Result != nil && !o.Detach {
-		err = v.c.deliverRound(ctx, x, o.Resume != nil, o.Result)
+		err = v.c.deliverLastRound(ctx, record, o.Resume != nil, o.Result)
 	}
 	return report, cmp.Or(report.Loop.Err(), err)
 }
@@ -229,20 +235,20 @@ func (v *View) loop(ctx context.Context, t Task, o StepOptions) (*StepReport, er
 // resumed.
 func (c *Client) awaitCatchUp(ctx context.Context, id string) error {
 	catchesUp := func() bool {
-		x, _ := c.findStep(ctx, id, false) // the next request has the better error
-		return State(x.GetState()) == Running && x.GetFailedRound() != 0
+		record, _ := c.findStep(ctx, id, false /* details */) // the next request has the better error
+		return State(record.GetState()) == Running && record.GetFailedRound() != 0
 	}
 	if !catchesUp() {
 		return nil
 	}
 	warning.Tell(ctx, fmt.Sprintf(`loop %s first repeats the rounds before its failure; "farm task show %[1]s" has the progress`, id))
 	for began := time.Now(); catchesUp(); {
-		pause(ctx, began)
+		pollPause(ctx, began)
 	}
 	return ctx.Err()
 }
 
-// openLoop returns the loop with its details.
+// openLoop creates the loop or continues the existing one, and returns its record with details.
 func (v *View) openLoop(ctx context.Context, t Task, o StepOptions) (*api.Step, error) {
 	if o.Rounds < 0 || o.Prepare != nil {
 		return nil, fmt.Errorf("%w: a loop has a positive number of rounds, and the same task for all namespaces, so no Prepare", ErrInvalid)
@@ -257,7 +263,7 @@ func (v *View) openLoop(ctx context.Context, t Task, o StepOptions) (*api.Step, 
 	}
 	q := &api.OpenStep{Id: t.ID, Namespaces: v.names, Resume: o.Resume != nil, Rounds: uint64(o.Rounds), Details: true}
 	q.StoreEvery = int64(o.StoreEvery)
-	x, err := v.c.openWithTask(ctx, q, t)
+	record, err := v.c.openWithTask(ctx, q, t)
 	if err != nil && o.stopsLoop(ctx) { // the farm may have the loop
 		v.c.interruptLoop(ctx, t.ID, nil)
 	}
@@ -268,10 +274,10 @@ func (v *View) openLoop(ctx context.Context, t Task, o StepOptions) (*api.Step, 
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("run loop %s: %w", t.ID, err)
-	case x.GetId() == "":
+	case record.GetId() == "":
 		return nil, fmt.Errorf("%w: loop %s was removed", ErrNotFound, t.ID)
 	}
-	return x, nil
+	return record, nil
 }
 
 // refuseSecondLoop returns ErrConflict if another loop is in the middle of a round in the view.
@@ -279,67 +285,68 @@ func (v *View) openLoop(ctx context.Context, t Task, o StepOptions) (*api.Step, 
 // would advance the same namespaces. A finished loop runs nothing, so it is not refused: a
 // restarted script must get past its finished loops to reach the running one.
 func (v *View) refuseSecondLoop(ctx context.Context, id string, rounds uint64) error {
-	p, err := v.Messages(ctx)
-	if err != nil || len(p.Loops) == 0 || slices.Contains(p.Loops, id) {
+	messages, err := v.Messages(ctx)
+	if err != nil || len(messages.Loops) == 0 || slices.Contains(messages.Loops, id) {
 		return err
 	}
-	x, err := v.c.findStep(ctx, id, false)
-	if runsNothing := x.GetAgreed() || x.GetDone() >= rounds; err != nil || runsNothing {
+	record, err := v.c.findStep(ctx, id, false /* details */)
+	if runsNothing := record.GetAgreed() || record.GetDone() >= rounds; err != nil || runsNothing {
 		return err
 	}
 	const text = `%w: loop %s is in the middle of a round in these namespaces: to return to it, repeat its command with --id %[2]s; ` +
 		`to give it up, use "farm task cancel %[2]s" and then "farm task remove %[2]s"`
-	return fmt.Errorf(text, ErrConflict, p.Loops[0])
+	return fmt.Errorf(text, ErrConflict, messages.Loops[0])
 }
 
-// loopNotices returns the line for a command that finds its loop.
-func loopNotices(x *api.Step) []string {
+// loopNotices returns the notice for a call that finds its loop in progress or finished, and nil
+// otherwise.
+func loopNotices(record *api.Step) []string {
 	switch {
-	case State(x.State) == Running && x.Done > 0:
-		return []string{fmt.Sprintf("loop %s continues after round %d", x.Id, x.Done)}
-	case State(x.State) != Succeeded:
+	case State(record.State) == Running && record.Done > 0:
+		return []string{fmt.Sprintf("loop %s continues after round %d", record.Id, record.Done)}
+	case State(record.State) != Succeeded:
 		return nil
 	}
 	const text = "loop %s has already ended after round %d on %s, so it is skipped, and does not run again"
-	return []string{fmt.Sprintf(text, x.Id, x.Done, warning.Date(unixTime(cmp.Or(x.RanAt, x.Active))))}
+	return []string{fmt.Sprintf(text, record.Id, record.Done, warning.Date(unixTime(cmp.Or(record.RanAt, record.Active))))}
 }
 
-// deliverRound passes the results of a loop's parts, which are its tasks in the namespaces, to a
-// callback: those of the last round after a success, and otherwise the failed ones. If only some
+// deliverLastRound passes the results of a loop's parts, which are its tasks in the namespaces, to
+// a callback: those of the last round after a success, and otherwise the failed ones. If only some
 // results are left, that is an error, unless isResumed is set: the user has then accepted the
 // present state.
-func (c *Client) deliverRound(ctx context.Context, x *api.Step, isResumed bool, result func(string, *Info, error)) (err error) {
+func (c *Client) deliverLastRound(ctx context.Context, record *api.Step, isResumed bool, deliver func(string, *Info, error)) (err error) {
 	var parts []*stepPart
-	for i, id := range x.Tasks {
-		if State(x.State) == Succeeded || slices.ContainsFunc(x.Failed, func(t *api.Task) bool { return t.Id == id }) {
-			parts = append(parts, &stepPart{namespace: x.Namespaces[i], id: id})
+	for i, id := range record.Tasks {
+		if State(record.State) == Succeeded || slices.ContainsFunc(record.Failed, func(t *api.Task) bool { return t.Id == id }) {
+			parts = append(parts, &stepPart{namespace: record.Namespaces[i], id: id})
 		}
 	}
 	// Borrow the machinery of a step, which reads the results and passes them on in order.
-	s := &step{c: c}
-	s.drained.L = &s.mu
-	var gone []string
+	collector := &step{c: c}
+	collector.drained.L = &collector.mu
+	var gone []string // namespaces whose parts have expired
 	hasOutput := false
-	s.options.Result = func(namespace string, info *Info, readErr error) {
+	collector.options.Result = func(namespace string, info *Info, readErr error) {
 		switch {
 		case info != nil:
 			hasOutput = hasOutput || info.size() > 0
 			if info.ResultGone {
 				err = info.Err()
 			}
-			result(namespace, info, info.Err())
+			deliver(namespace, info, info.Err())
 		case errors.Is(readErr, ErrNotFound): // a loop is kept for longer than its parts
 			gone = append(gone, namespace)
 		default:
 			err = readErr
 		}
 	}
-	s.collect(parts, func(p *stepPart) {
-		p.info, p.err = c.Get(ctx, p.id)
-		p.decided = true
+	collector.collect(parts, func(part *stepPart) {
+		part.info, part.err = c.Get(ctx, part.id)
+		part.decided = true
 	})
 	if isPartial := len(gone) > 0 && hasOutput; isPartial && !isResumed {
-		return fmt.Errorf("%w: farm no longer keeps the last results of loop %s in %s", ErrNotFound, x.Id, warning.SomeNames(gone))
+		return fmt.Errorf("%w: farm no longer keeps the last results of loop %s in %s", ErrNotFound, record.Id, warning.SomeNames(gone))
 	}
 	return err
 }

@@ -17,8 +17,8 @@ import (
 
 // The farm keeps a history of each loop, which protobuf calls its journal. The history has the
 // created files in numbered bundles, and Save downloads them page by page. It then reports them as
-// received. Received files can "give way": the farm removes them when its disks run low. That is no
-// error if this folder has received them, which a memo in the user's cache proves.
+// received. The farm evicts received files when its disks run low, which protobuf calls "giving
+// way". That is no error if this folder has received them, which a memo in the user's cache proves.
 //
 // Rounds below feature level 10 have no history. Then only the tasks of the last round, its parts,
 // still hold their files.
@@ -33,18 +33,18 @@ type LoopFiles struct {
 	// the farm had dropped them before Save asked.
 	MissingRound int
 
-	c       *Client
-	id, dir string
-	next    uint64                      // number of the first bundle that the folder may lack
-	sizes   map[string]map[string]int64 // of the written files, by namespace and name
-	last    uint64                      // round that saveLastRound has written completely
+	c              *Client
+	id, dir        string
+	nextBundle     uint64                      // number of the first bundle that the folder may lack
+	sizes          map[string]map[string]int64 // of the written files, by namespace and name
+	savedLastRound uint64                      // round that saveLastRound has written completely
 
-	loopHistory  []byte              // ID of the history whose bundles next counts
-	memo         *deliver.RoundsMemo // for that history; nil if it has no ID
-	gaveWayRound uint64              // the folder lacks files up to this round, because they have given way
-	earlierRound uint64              // files up to this round have given way, but an earlier download has written them
-	conflict     error               // the first ErrFileConflict
-	isDenied     bool                // the token may not report the received files
+	historyID            []byte              // ID of the history in which nextBundle counts
+	memo                 *deliver.RoundsMemo // for that history; nil if it has no ID
+	evictedRound         uint64              // the folder lacks files up to this round, because the farm has evicted them
+	evictedButSavedRound uint64              // files up to this round are evicted, but an earlier download has written them
+	conflict             error               // the first ErrFileConflict
+	isDenied             bool                // the token may not report the received files
 }
 
 // LoopFiles returns a writer for the files of a loop. It makes no request.
@@ -96,142 +96,156 @@ func (f *LoopFiles) Save(ctx context.Context) error {
 		return err
 	}
 	// This check comes last, because the remaining bundles can have repaired the folder.
-	if f.earlierRound > 0 && !f.memo.IsIntact(f.next) {
-		f.miss(f.earlierRound)
+	if f.evictedButSavedRound > 0 && !f.memo.IsIntact(f.nextBundle) {
+		f.markMissing(f.evictedButSavedRound)
 	}
-	f.earlierRound = 0
-	if f.gaveWayRound == 0 {
+	f.evictedButSavedRound = 0
+	if f.evictedRound == 0 {
 		return f.conflict
 	}
-	return fmt.Errorf("%w: %s", ErrNotFound, warning.FilesGaveWay(f.id, f.gaveWayRound))
+	return fmt.Errorf("%w: %s", ErrNotFound, warning.FilesGaveWay(f.id, f.evictedRound))
 }
 
+// savePages writes the bundles from nextBundle on, page by page.
 func (f *LoopFiles) savePages(ctx context.Context) error {
-	for asksAgain := true; ; { // one further try after a bundle has vanished
-		x, err := f.readPage(ctx)
+	for mayRetry := true; ; { // one further try after a bundle has vanished
+		record, err := f.readPage(ctx)
 		if err != nil {
 			return err
 		}
-		if x.Journal == nil { // the loop has no history
-			f.MissingRound = int(x.Done)
-			return f.saveLastRound(ctx, x)
+		page := record.Journal
+		if page == nil { // the loop has no history
+			f.MissingRound = int(record.Done)
+			return f.saveLastRound(ctx, record)
 		}
-		if x.Journal.LacksFiles {
-			f.MissingRound = int(x.FilesLostRound)
+		if err := f.updateMissing(ctx, record); err != nil {
+			return err
 		}
-		f.miss(f.gaveWayRound) // the line above can have lowered MissingRound
-		if x.Journal.GaveWay {
-			if err := f.examineGap(ctx, x.FilesGaveWayRound); err != nil {
-				return err
-			}
+		first := f.nextBundle
+		err = f.savePage(ctx, page)
+		// Write the memo before the report, which permits the farm to evict the files.
+		if f.memo != nil && f.nextBundle > first && f.evictedRound == 0 {
+			f.memo.Record(first, f.nextBundle)
 		}
-		first := f.next
-		err = f.savePage(ctx, x.Journal)
-		if f.memo != nil && f.next > first && f.gaveWayRound == 0 { // before the farm may remove the files
-			f.memo.Record(first, f.next)
-		}
-		f.reportReceived(ctx, x.Journal)
+		f.reportReceived(ctx, page)
 		// If the feature level has risen during the last round, the history has only the files of
 		// the tasks that ended afterwards.
-		mayLackLastRound := x.FilesLostRound > 0 && x.FilesLostRound+1 >= x.Done
+		mayLackLastRound := record.FilesLostRound > 0 && record.FilesLostRound+1 >= record.Done
 		switch isGone := errors.Is(err, chunk.ErrMismatch); {
-		case isGone && asksAgain: // the files may have given way meanwhile
-			asksAgain = false
-		case isGone && State(x.State) == Running: // the next call learns whether a later round has replaced the files
+		case isGone && mayRetry: // the farm may have evicted the files meanwhile
+			mayRetry = false
+		case isGone && State(record.State) == Running: // the next call learns whether a later round has replaced the files
 			return nil
 		case err != nil:
 			return fmt.Errorf("files of loop %s: %w", f.id, err)
-		case x.Journal.MoreFiles: // read the next page
+		case page.MoreFiles:
+			continue
 		case mayLackLastRound:
-			return f.saveLastRound(ctx, x)
+			return f.saveLastRound(ctx, record)
 		default:
 			return nil
 		}
 	}
 }
 
-// examineGap finds out whether the folder has once received the files that have given way up to a
-// round.
-func (f *LoopFiles) examineGap(ctx context.Context, round uint64) error {
-	x, err := f.c.readLoopHistory(ctx, f.id, &api.JournalQuery{Files: true, FromBundle: f.memo.Next(), KnowsGaveWay: true})
+// updateMissing records the rounds whose files a page lacks, because the farm has dropped or
+// evicted them.
+func (f *LoopFiles) updateMissing(ctx context.Context, record *api.Step) error {
+	if record.Journal.LacksFiles {
+		f.MissingRound = int(record.FilesLostRound)
+	}
+	f.MissingRound = max(f.MissingRound, int(f.evictedRound))
+	if !record.Journal.GaveWay {
+		return nil
+	}
+	return f.checkEvictedFiles(ctx, record.FilesGaveWayRound)
+}
+
+// checkEvictedFiles finds out whether an earlier download has written the evicted files, which
+// reach up to a round, into the folder.
+func (f *LoopFiles) checkEvictedFiles(ctx context.Context, round uint64) error {
+	record, err := f.c.readLoopHistory(ctx, f.id, &api.JournalQuery{Files: true, FromBundle: f.memo.Next(), KnowsGaveWay: true})
 	if err != nil {
 		return err
 	}
-	// The first bundle that the memo lacks has given way too, or the history is another one.
-	if page := x.GetJournal(); page.GetGaveWay() || !slices.Equal(page.GetId(), f.loopHistory) {
-		f.miss(round)
+	// The first bundle that the memo lacks is evicted too, or the history is another one.
+	if page := record.GetJournal(); page.GetGaveWay() || !slices.Equal(page.GetId(), f.historyID) {
+		f.markMissing(round)
 	} else {
-		f.earlierRound = round
+		f.evictedButSavedRound = round
 	}
 	return nil
 }
 
-// miss notes that the folder lacks the files that have given way up to a round.
-func (f *LoopFiles) miss(round uint64) {
-	f.gaveWayRound = max(f.gaveWayRound, round)
+// markMissing records that the folder lacks the evicted files up to a round.
+func (f *LoopFiles) markMissing(round uint64) {
+	f.evictedRound = max(f.evictedRound, round)
 	f.MissingRound = max(f.MissingRound, int(round))
 }
 
 // readPage returns the loop with the next bundles. A new history numbers its bundles anew.
 func (f *LoopFiles) readPage(ctx context.Context) (*api.Step, error) {
-	x, err := f.c.readLoopHistory(ctx, f.id, &api.JournalQuery{Files: true, FromBundle: f.next, KnowsGaveWay: true})
-	id := x.GetJournal().GetId()
-	if len(id) == 0 || slices.Equal(id, f.loopHistory) {
-		return x, err
+	record, err := f.c.readLoopHistory(ctx, f.id, &api.JournalQuery{Files: true, FromBundle: f.nextBundle, KnowsGaveWay: true})
+	id := record.GetJournal().GetId()
+	if len(id) == 0 || slices.Equal(id, f.historyID) {
+		return record, err
 	}
-	hadOther := len(f.loopHistory) > 0
-	f.loopHistory, f.earlierRound = id, 0
+	hadOther := len(f.historyID) > 0
+	f.historyID = id
+	f.evictedButSavedRound = 0
 	f.memo = deliver.NewRoundsMemo(f.dir, fmt.Sprintf("%s %x %t", f.c.conn.Cluster(), id, f.Flat))
-	if hadOther && f.next > 0 {
-		f.next = 0
+	if hadOther && f.nextBundle > 0 {
+		f.nextBundle = 0
 		return f.readPage(ctx)
 	}
-	return x, nil
+	return record, nil
 }
 
-// reportReceived tells the farm that the folder has all bundles below next. An error loses nothing:
-// the farm keeps these files, and the next page repeats the report.
+// reportReceived tells the farm that the folder has all bundles below nextBundle. An error loses
+// nothing: the farm keeps these files, and the next page repeats the report.
 func (f *LoopFiles) reportReceived(ctx context.Context, page *api.LoopJournal) {
-	if len(page.Id) == 0 || f.next <= page.ReceivedBundles || f.isDenied {
+	if len(page.Id) == 0 || f.nextBundle <= page.ReceivedBundles || f.isDenied {
 		return
 	}
-	q := &api.ChangeStep{Id: f.id, Change: api.ChangeStep_RECEIVE, Journal: page.Id, NextBundle: f.next}
-	_, err := f.c.conn.Do(ctx, &api.Call{Op: &api.Call_ChangeStep{ChangeStep: q}}, false)
+	q := &api.ChangeStep{Id: f.id, Change: api.ChangeStep_RECEIVE, Journal: page.Id, NextBundle: f.nextBundle}
+	_, err := f.c.do(ctx, &api.Call{Op: &api.Call_ChangeStep{ChangeStep: q}})
 	f.isDenied = errors.Is(err, ErrDenied)
 }
 
 // isBetweenRounds reports whether the newest parts of a loop belong to its last completed round.
-func isBetweenRounds(x *api.Step) bool {
-	hasEnded := State(x.State) == Succeeded || State(x.State) == Cancelled
+func isBetweenRounds(record *api.Step) bool {
+	hasEnded := State(record.State) == Succeeded || State(record.State) == Cancelled
 	// Cells counts the unfinished tasks of the round.
-	hasLaterParts := x.Cells > 0 || x.RunningRound > x.Done
-	return hasEnded && !x.Undone && x.Done > 0 && !hasLaterParts
+	hasLaterParts := record.Cells > 0 || record.RunningRound > record.Done
+	return hasEnded && !record.Undone && record.Done > 0 && !hasLaterParts
 }
 
 // saveLastRound writes the files that the parts of a loop's last round hold themselves. If the farm
 // still has all these parts, that round does not count as missing.
-func (f *LoopFiles) saveLastRound(ctx context.Context, x *api.Step) (err error) {
-	if isBetweenRounds(x) && f.last != x.Done {
+func (f *LoopFiles) saveLastRound(ctx context.Context, record *api.Step) (err error) {
+	if isBetweenRounds(record) && f.savedLastRound != record.Done {
 		if err = f.saveParts(ctx); err != nil {
 			return fmt.Errorf("files of loop %s: %w", f.id, err)
 		}
 	}
-	if f.last > 0 && f.last == x.Done {
-		f.MissingRound = min(f.MissingRound, int(x.Done)-1)
+	if f.savedLastRound > 0 && f.savedLastRound == record.Done {
+		f.MissingRound = min(f.MissingRound, int(record.Done)-1)
 	}
-	if isBetweenRounds(x) && f.MissingRound >= int(x.Done) && f.gaveWayRound == 0 {
+	if isBetweenRounds(record) && f.MissingRound >= int(record.Done) && f.evictedRound == 0 {
 		return fmt.Errorf("%w: farm no longer keeps the files of loop %s", ErrNotFound, f.id)
 	}
 	return nil
 }
 
+// saveParts writes the files of the last round's parts, and sets savedLastRound if none has
+// expired.
 func (f *LoopFiles) saveParts(ctx context.Context) error {
-	x, err := f.c.findLoop(ctx, f.id, true)
-	if err != nil || !isBetweenRounds(x) { // it can have continued meanwhile
+	record, err := f.c.findLoop(ctx, f.id, true /* details */)
+	if err != nil || !isBetweenRounds(record) { // it can have continued meanwhile
 		return err
 	}
-	found := 0
-	for i, id := range x.Tasks {
+	keptParts := 0
+	for i, id := range record.Tasks {
 		part, err := f.c.findTask(ctx, id)
 		if err != nil {
 			return err
@@ -240,19 +254,19 @@ func (f *LoopFiles) saveParts(ctx context.Context) error {
 		if State(part.GetState()) != Succeeded || part.RanAt != 0 {
 			continue
 		}
-		found++
+		keptParts++
 		if part.Files == nil {
 			continue
 		}
-		namespace := x.Namespaces[i]
-		list := []*api.LoopFiles{{Round: x.Done, Namespace: namespace, Files: part.Files}}
-		count := func(entries []bundle.Entry) { f.count(namespace, entries) }
+		namespace := record.Namespaces[i]
+		list := []*api.LoopFiles{{Round: record.Done, Namespace: namespace, Files: part.Files}}
+		count := func(entries []bundle.Entry) { f.recordWritten(namespace, entries) }
 		if err := f.write(ctx, list, namespace, count); err != nil {
 			return err
 		}
 	}
-	if found == len(x.Namespaces) {
-		f.last = x.Done
+	if keptParts == len(record.Namespaces) {
+		f.savedLastRound = record.Done
 	}
 	return nil
 }
@@ -268,31 +282,34 @@ func (f *LoopFiles) write(ctx context.Context, list []*api.LoopFiles, namespace 
 	return nil
 }
 
-// savePage writes the bundles of one answer, and advances next up to the first one that has failed.
+// savePage writes the bundles of one answer, and advances nextBundle up to the first one that has
+// failed.
 func (f *LoopFiles) savePage(ctx context.Context, page *api.LoopJournal) (err error) {
 	byNamespace := map[string][]*api.LoopFiles{}
-	for _, x := range page.Files {
-		byNamespace[x.Namespace] = append(byNamespace[x.Namespace], x)
+	for _, files := range page.Files {
+		byNamespace[files.Namespace] = append(byNamespace[files.Namespace], files)
 	}
 	next := page.NextBundle
-	for namespace, list := range byNamespace {
+	for namespace, bundles := range byNamespace {
 		written := 0
-		listErr := f.write(ctx, list, namespace, func(entries []bundle.Entry) {
+		listErr := f.write(ctx, bundles, namespace, func(entries []bundle.Entry) {
 			written++
-			f.count(namespace, entries)
+			f.recordWritten(namespace, entries)
 		})
 		switch {
 		case errors.Is(listErr, chunk.ErrMismatch): // the farm no longer has a bundle
-			next, err = min(next, list[written].Number), listErr
+			next = min(next, bundles[written].Number)
+			err = listErr
 		case listErr != nil:
 			return listErr
 		}
 	}
-	f.next = next
+	f.nextBundle = next
 	return err
 }
 
-func (f *LoopFiles) count(namespace string, entries []bundle.Entry) {
+// recordWritten adds written files to the sizes and to the memo.
+func (f *LoopFiles) recordWritten(namespace string, entries []bundle.Entry) {
 	if f.sizes[namespace] == nil {
 		f.sizes[namespace] = map[string]int64{}
 	}

@@ -55,13 +55,14 @@ func (c *Client) LoopOutput(ctx context.Context, id string, o LoopOutputOptions)
 func (c *Client) readOutput(ctx context.Context, id string, o LoopOutputOptions, yield func(LoopText) bool) error {
 	q := &api.JournalQuery{Output: true, LastEntries: uint64(max(o.Last, 0))}
 	for pages := 1; ; pages++ {
-		x, err := c.readLoopHistory(ctx, id, q)
+		record, err := c.readLoopHistory(ctx, id, q)
 		if err != nil {
 			return err
 		}
-		page := x.GetJournal()
-		isAtRest := State(x.State) == Succeeded || State(x.State) == Cancelled
-		omitsDropped := pages == 1 && isAtRest && page != nil
+		page := record.GetJournal()
+		hasEnded := State(record.State) == Succeeded || State(record.State) == Cancelled
+		// The note about dropped rounds follows their output, so leaving that out takes all pages.
+		omitsDropped := pages == 1 && hasEnded && page != nil
 		if omitsDropped {
 			if err := c.extendOutput(ctx, id, page); err != nil {
 				return err
@@ -73,21 +74,21 @@ func (c *Client) readOutput(ctx context.Context, id string, o LoopOutputOptions,
 		if hasGap && !yield(LoopText{Note: true, Text: missingOutput}) {
 			return nil
 		}
-		for _, e := range page.GetOutput() {
-			if !yield(newLoopText(e, omitsDropped)) {
+		for _, entry := range page.GetOutput() {
+			if !yield(newLoopText(entry, omitsDropped)) {
 				return nil
 			}
 		}
 		q = &api.JournalQuery{Output: true, FromEntry: page.GetNextEntry()}
-		switch {
-		case page.GetMoreOutput() && (o.Follow || pages < maxOutputPages): // read the next page at once
-		case !o.Follow || State(x.State) != Running:
+		if page.GetMoreOutput() && (o.Follow || pages < maxOutputPages) {
+			continue // read the next page at once
+		}
+		if !o.Follow || State(record.State) != Running {
 			return nil
-		default:
-			select {
-			case <-time.After(outputPoll):
-			case <-ctx.Done(): // the next request returns the error
-			}
+		}
+		select {
+		case <-time.After(outputPoll):
+		case <-ctx.Done(): // the next request returns the error
 		}
 	}
 }
@@ -99,8 +100,8 @@ const maxOutputPages = 16
 // extendOutput appends the following pages to a page. It stops before a gap.
 func (c *Client) extendOutput(ctx context.Context, id string, page *api.LoopJournal) error {
 	for pages := 1; page.MoreOutput && pages < maxOutputPages; pages++ {
-		x, err := c.readLoopHistory(ctx, id, &api.JournalQuery{Output: true, FromEntry: page.NextEntry})
-		next := x.GetJournal()
+		record, err := c.readLoopHistory(ctx, id, &api.JournalQuery{Output: true, FromEntry: page.NextEntry})
+		next := record.GetJournal()
 		if err != nil || next.GetFirstEntry() != page.NextEntry {
 			return err
 		}
@@ -113,30 +114,30 @@ func (c *Client) extendOutput(ctx context.Context, id string, page *api.LoopJour
 // withoutDroppedRounds removes the standard output of the rounds that a later note has dropped.
 // Standard error stays, because it can explain the drop.
 func withoutDroppedRounds(entries []*api.LoopEntry) (kept []*api.LoopEntry) {
-	stored := uint64(math.MaxUint64) // the last round that counts; later ones were dropped
-	for _, e := range slices.Backward(entries) {
-		if e.Kind == "dropped" {
-			stored = e.Round
+	lastStoredRound := uint64(math.MaxUint64) // the last round that counts; later ones were dropped
+	for _, entry := range slices.Backward(entries) {
+		if entry.Kind == "dropped" {
+			lastStoredRound = entry.Round
 		}
-		if e.Kind != "stdout" || e.Round <= stored {
-			kept = append(kept, e)
+		if entry.Kind != "stdout" || entry.Round <= lastStoredRound {
+			kept = append(kept, entry)
 		}
 	}
 	slices.Reverse(kept)
 	return kept
 }
 
-func newLoopText(e *api.LoopEntry, omitsDropped bool) LoopText {
-	t := LoopText{Round: int(e.Round), Namespace: e.Namespace, Text: string(e.Text), Stderr: e.Kind == "stderr"}
-	switch e.Kind {
+func newLoopText(entry *api.LoopEntry, omitsDropped bool) LoopText {
+	t := LoopText{Round: int(entry.Round), Namespace: entry.Namespace, Text: string(entry.Text), Stderr: entry.Kind == "stderr"}
+	switch entry.Kind {
 	case "cut":
-		t.Note, t.Text = true, placeInLoop(e)+": a part of the output is missing, because the task printed more than farm keeps"
+		t.Note, t.Text = true, placeInLoop(entry)+": a part of the output is missing, because the task printed more than farm keeps"
 	case "changed": // other work has changed the loop's variables, and the text says so
 		t.Note = true
 	case "dropped":
-		t.Note, t.Text = true, fmt.Sprintf("the rounds after round %d were dropped, so their output above does not count, and they run again", e.Round)
+		t.Note, t.Text = true, fmt.Sprintf("the rounds after round %d were dropped, so their output above does not count, and they run again", entry.Round)
 		if omitsDropped {
-			t.Text = fmt.Sprintf("the rounds after round %d were dropped here, so their standard output is left out", e.Round)
+			t.Text = fmt.Sprintf("the rounds after round %d were dropped here, so their standard output is left out", entry.Round)
 		}
 	}
 	return t
@@ -159,9 +160,9 @@ type LoopValue struct {
 // returns at most 1,000 evenly spaced rounds and the newest one, and none that has run below
 // feature level 10.
 func (c *Client) LoopValues(ctx context.Context, id string) (series []LoopValue, err error) {
-	x, err := c.readLoopHistory(ctx, id, &api.JournalQuery{Series: true})
-	for i, round := range x.GetJournal().GetSeriesRounds() {
-		series = append(series, LoopValue{int(round), x.Journal.SeriesValues[i]})
+	record, err := c.readLoopHistory(ctx, id, &api.JournalQuery{Series: true})
+	for i, round := range record.GetJournal().GetSeriesRounds() {
+		series = append(series, LoopValue{int(round), record.Journal.SeriesValues[i]})
 	}
 	return series, err
 }
@@ -169,7 +170,7 @@ func (c *Client) LoopValues(ctx context.Context, id string) (series []LoopValue,
 // readLoopHistory returns a loop without details, but with the lists of a query.
 func (c *Client) readLoopHistory(ctx context.Context, id string, q *api.JournalQuery) (*api.Step, error) {
 	q.KnowsChanges = true // this client can show the entries of the kind "changed"
-	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_GetStep{GetStep: &api.GetStep{Id: id, Journal: q}}}, false)
+	r, err := c.do(ctx, &api.Call{Op: &api.Call_GetStep{GetStep: &api.GetStep{Id: id, Journal: q}}})
 	if err == nil && r.GetStep().GetRounds() == 0 {
 		return nil, fmt.Errorf("%w: there is no loop %s", ErrNotFound, id)
 	}
@@ -182,36 +183,37 @@ func (c *Client) RetryLoop(ctx context.Context, id string) (*Loop, error) {
 	if err := c.awaitCatchUp(ctx, id); err != nil {
 		return nil, err
 	}
-	x, err := c.changeLoop(ctx, id, api.ChangeStep_RESUME)
+	record, err := c.changeLoop(ctx, id, api.ChangeStep_RESUME)
 	if err != nil {
 		return nil, err
 	}
-	return newLoop(x), nil
+	return newLoop(record), nil
 }
 
 // readHistory fills the fields that come from the loop's history.
-func (l *Loop) readHistory(x *api.Step) {
-	l.Value, l.ValueRound = x.Value, int(x.ValueRound)
-	l.Steerable, l.Steering = x.Steerable, x.Steering
-	l.KeepFiles, l.FileBytes, l.OutputBytes = x.KeepsFiles, int64(x.FileBytes), int64(x.OutputBytes)
-	l.FilesLostRound = int(max(x.FilesLostRound, x.FilesGaveWayRound))
-	for _, e := range x.Warnings {
-		l.RoundWarnings = append(l.RoundWarnings, roundWarning(x.Id, e))
+func (l *Loop) readHistory(record *api.Step) {
+	l.Value, l.ValueRound = record.Value, int(record.ValueRound)
+	l.Steerable, l.Steering = record.Steerable, record.Steering
+	l.KeepFiles, l.FileBytes, l.OutputBytes = record.KeepsFiles, int64(record.FileBytes), int64(record.OutputBytes)
+	l.FilesLostRound = int(max(record.FilesLostRound, record.FilesGaveWayRound))
+	for _, e := range record.Warnings {
+		l.RoundWarnings = append(l.RoundWarnings, roundWarning(record.Id, e))
 	}
 }
 
-func roundWarning(id string, e *api.LoopEntry) string {
-	what := strings.TrimPrefix(text.Valid(string(e.Text)), "warning: ")
-	isDiscarded := e.Kind == "discarded" || e.Kind == "discarded-by-message"
+// roundWarning returns the text for a warning in a loop's history.
+func roundWarning(id string, entry *api.LoopEntry) string {
+	message := strings.TrimPrefix(text.Valid(string(entry.Text)), "warning: ")
+	isDiscarded := entry.Kind == "discarded" || entry.Kind == "discarded-by-message"
 	switch {
-	case e.Kind == "more":
-		return fmt.Sprintf(`warning: loop %s has further warnings from round %d on; "farm logs %[1]s" has the printed ones`, id, e.Round)
-	case isDiscarded && strings.HasPrefix(what, bundle.InHome):
-		what = fmt.Sprintf("farm has discarded the files in the private HOME, such as %q; it keeps only files in the current folder", what)
-	case e.Kind == "discarded":
-		what = fmt.Sprintf("farm has discarded the created files, such as %q; to get them, start the loop with --out-dir or --keep-files (KeepFiles)", what)
+	case entry.Kind == "more":
+		return fmt.Sprintf(`warning: loop %s has further warnings from round %d on; "farm logs %[1]s" has the printed ones`, id, entry.Round)
+	case isDiscarded && strings.HasPrefix(message, bundle.InHome):
+		message = fmt.Sprintf("farm has discarded the files in the private HOME, such as %q; it keeps only files in the current folder", message)
+	case entry.Kind == "discarded":
+		message = fmt.Sprintf("farm has discarded the created files, such as %q; to get them, start the loop with --out-dir or --keep-files (KeepFiles)", message)
 	case isDiscarded:
-		what = fmt.Sprintf("farm has discarded the files of a message, such as %q; with --out-dir or --keep-files (KeepFiles), it keeps those of the messages within the group", what)
+		message = fmt.Sprintf("farm has discarded the files of a message, such as %q; with --out-dir or --keep-files (KeepFiles), it keeps those of the messages within the group", message)
 	}
-	return fmt.Sprintf("warning: loop %s, %s: %s", id, placeInLoop(e), what)
+	return fmt.Sprintf("warning: loop %s, %s: %s", id, placeInLoop(entry), message)
 }

@@ -33,29 +33,30 @@ const (
 // round ends. The earlier rounds stay. If some results of the cancelled round are already stored,
 // the loop then counts as failed, and RetryLoop completes that round.
 func (c *Client) StopLoop(ctx context.Context, id string) (*Loop, error) {
-	x, err := c.findLoop(ctx, id, false)
+	record, err := c.findLoop(ctx, id, false /* details */)
 	if err != nil {
 		return nil, err
 	}
 	q := &api.ChangeStep{Id: id, Change: api.ChangeStep_STOP}
-	if x.Stopping { // the client decides, because the farm cannot tell a second request from a repeated one
-		q.CutRound = x.RunningRound // cancels the tasks of that round
+	if record.Stopping { // the client decides, because the farm cannot tell a second request from a repeated one
+		q.CutRound = record.RunningRound // cancels the tasks of that round
 	}
-	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ChangeStep{ChangeStep: q}}, false)
+	r, err := c.do(ctx, &api.Call{Op: &api.Call_ChangeStep{ChangeStep: q}})
 	if err != nil {
 		return nil, err
 	}
-	x = r.GetStep()
-	// An older farm has ignored CutRound.
-	if isSameRound := q.CutRound > 0 && x.GetRunningRound() >= q.CutRound; isSameRound && x.Stopping && !x.Cutting {
+	record = r.GetStep()
+	// If the round still runs and is not being cancelled, an older farm has ignored CutRound.
+	roundStillRuns := q.CutRound > 0 && record.GetRunningRound() >= q.CutRound
+	if roundStillRuns && record.Stopping && !record.Cutting {
 		const text = `the farm cannot end the round of loop %s before all its nodes are upgraded: cancel its tasks with "farm task cancel --ns"`
 		warning.Tell(ctx, fmt.Sprintf(text, id))
-		return newLoop(x), nil
+		return newLoop(record), nil
 	}
 	if taskopts.AwaitsStop(ctx) { // the caller has asked to wait for the stop
-		x = c.awaitStop(ctx, x, nil)
+		record = c.awaitStop(ctx, record, nil)
 	}
-	return newLoop(x), nil
+	return newLoop(record), nil
 }
 
 // stopsLoop reports whether the end of a context stops the loop. Like a job, a loop continues if
@@ -71,54 +72,55 @@ func (o *StepOptions) stopsLoop(ctx context.Context) bool {
 // A client whose farm ends with it waits without a limit, because the rounds since the last store
 // would be lost.
 func (c *Client) interruptLoop(ctx context.Context, id string, watch func(*Loop)) *api.Step {
-	late := context.WithoutCancel(ctx)
-	request, done := context.WithTimeout(late, cancelTime)
-	defer done()
-	x, err := c.changeStep(request, id, api.ChangeStep_STOP)
+	uncancelled := context.WithoutCancel(ctx)
+	requestCtx, cancel := context.WithTimeout(uncancelled, cancelTime)
+	defer cancel()
+	record, err := c.changeStep(requestCtx, id, api.ChangeStep_STOP)
 	if err != nil {
 		return nil
 	}
-	if x.GetStoreEvery() > 0 && taskopts.AwaitsStore(ctx) { // the farm ends with this client
-		x, _ = c.awaitLoop(late, x, explainingStop(late, watch))
-		return x
+	if record.GetStoreEvery() > 0 && taskopts.AwaitsStore(ctx) { // the farm ends with this client
+		record, _ = c.awaitLoop(uncancelled, record, withStopNotice(uncancelled, watch))
+		return record
 	}
-	return c.awaitStop(late, x, watch)
+	return c.awaitStop(uncancelled, record, watch)
 }
 
 // awaitStop waits for a loop that was told to stop. It returns the last known state, which shows
 // whether the loop still runs. watch can be nil.
-func (c *Client) awaitStop(ctx context.Context, x *api.Step, watch func(*Loop)) *api.Step {
-	ctx, done := context.WithTimeout(ctx, maxStopWait)
-	defer done()
-	limit := stopTimeout + 2*time.Duration(x.GetRoundTime())
-	giveUp := time.AfterFunc(limit, done)
+func (c *Client) awaitStop(ctx context.Context, record *api.Step, watch func(*Loop)) *api.Step {
+	ctx, cancel := context.WithTimeout(ctx, maxStopWait)
+	defer cancel()
+	limit := stopTimeout + 2*time.Duration(record.GetRoundTime())
+	giveUp := time.AfterFunc(limit, cancel)
 	defer giveUp.Stop()
-	watch = explainingStop(ctx, watch)
-	last := newLoop(x)
-	x, _ = c.awaitLoop(ctx, x, func(l *Loop) {
+	watch = withStopNotice(ctx, watch)
+	last := newLoop(record)
+	record, _ = c.awaitLoop(ctx, record, func(l *Loop) {
 		hasAdvanced := l.Done != last.Done || l.RunningRound != last.RunningRound
 		switch {
 		case !l.Stopping: // somebody has continued it
-			done()
-		case hasAdvanced, l.Storing && l.Problem == "":
+			cancel()
+		case hasAdvanced, l.Storing && l.Problem == "": // it makes progress
 			giveUp.Reset(limit)
 		}
 		last = l
 		watch(l)
 	})
-	return x
+	return record
 }
 
-// explainingStop wraps a callback for the progress of a loop, which can be nil. The wrapper also
+// withStopNotice wraps a callback for the progress of a loop, which can be nil. The wrapper also
 // tells the user once if a round delays the stop.
-func explainingStop(ctx context.Context, watch func(*Loop)) func(*Loop) {
-	since, round, isTold := time.Now(), 0, false
+func withStopNotice(ctx context.Context, watch func(*Loop)) func(*Loop) {
+	round, since := 0, time.Now() // the current round, and when the wait for it began
+	isTold := false
 	return func(l *Loop) {
 		if watch != nil {
 			watch(l)
 		}
-		if now := cmp.Or(l.RunningRound, l.Done+1); now != round || l.Storing {
-			since, round = time.Now(), now
+		if current := cmp.Or(l.RunningRound, l.Done+1); current != round || l.Storing {
+			since, round = time.Now(), current
 		}
 		if !isTold && time.Since(since) >= silentStopWait {
 			isTold = true

@@ -7,6 +7,9 @@ import (
 	"farm/internal/api"
 )
 
+// A loop can keep the changes of several rounds on its workers, and commit them together in a
+// store, see StepOptions.StoreEvery. A failure then drops all rounds since the last store.
+
 // maxStoreEvery is the greatest StepOptions.StoreEvery.
 const maxStoreEvery = 24 * time.Hour
 
@@ -23,29 +26,30 @@ func checkStoreEvery(o *StepOptions) error {
 }
 
 // readStores fills the fields of a loop that stores at intervals.
-func (l *Loop) readStores(x *api.Step) {
-	if x.StoreEvery == 0 {
+func (l *Loop) readStores(record *api.Step) {
+	if record.StoreEvery == 0 {
 		return
 	}
-	l.StoreEvery, l.HasDefaultInterval = time.Duration(x.StoreEvery), x.HasDefaultInterval
-	l.RunningRound = int(x.RunningRound)
-	l.Storing = x.Storing
-	l.Stored = unixTime(x.StoredAt)
-	l.Losses = int(x.Losses)
-	l.LastLoss = x.LastLoss
-	l.StoresBecause = x.StoresBecause
+	l.StoreEvery, l.HasDefaultInterval = time.Duration(record.StoreEvery), record.HasDefaultInterval
+	l.RunningRound = int(record.RunningRound)
+	l.Storing = record.Storing
+	l.Stored = unixTime(record.StoredAt)
+	l.Losses = int(record.Losses)
+	l.LastLoss = record.LastLoss
+	l.StoresBecause = record.StoresBecause
 }
 
-// shownRound returns the words that Err adds if the failure has also dropped the earlier rounds
-// since the last store, or "".
-func (l *Loop) shownRound() string {
+// droppedRoundsNote returns the words that Err adds if the failure has also dropped the earlier
+// rounds since the last store, or "".
+func (l *Loop) droppedRoundsNote() string {
 	if l.StoreEvery == 0 || l.FailedRound <= l.Done+1 {
 		return ""
 	}
 	return fmt.Sprintf("; the namespaces show round %d", l.Done)
 }
 
-// addStoredRounds adds the rounds of one answer to StoredRounds, which keeps the oldest ones.
+// addStoredRounds adds the stored round of each loop in one answer to StoredRounds. If several
+// answers name a loop, the first one counts.
 func (m *Messages) addStoredRounds(rounds map[string]uint64) {
 	for id, round := range rounds {
 		if m.StoredRounds == nil {

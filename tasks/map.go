@@ -256,25 +256,25 @@ func (r *MapRun) Fold(ctx context.Context) (*Info, error) {
 	job := newJob(ended.Job)
 	switch {
 	case job.Stopped != "":
-		return nil, exported(r.c.farm.WhyStopped(ctx, ended))
+		return nil, publicError(r.c.farm.WhyStopped(ctx, ended))
 	case job.State == "cancelled":
 		return nil, record.Explain(job.Incomplete, fmt.Errorf("the fold of job %s lacks results: %w", r.ID, ErrCancelled))
 	case job.FoldFailed > 0 && job.FirstError != "":
-		return r.waitForOwn(ctx, job.FirstError)
+		return r.waitForJobTask(ctx, job.FirstError)
 	case job.FoldFailed > 0:
 		return nil, fmt.Errorf("%w: job %s could not fold all of its results", ErrNotFound, r.ID)
 	case job.LastFold == "":
 		return nil, fmt.Errorf("%w: job %s has folded no results", ErrNotFound, r.ID)
 	}
-	if err := r.c.checkFoldAlone(ctx, ended, false); err != nil {
+	if err := r.c.checkFoldAlone(ctx, ended, false /* foldsMore */); err != nil {
 		return nil, err
 	}
-	return r.waitForOwn(ctx, job.LastFold)
+	return r.waitForJobTask(ctx, job.LastFold)
 }
 
-// waitForOwn is Client.Wait for a task of the job. After the end of that task, another one can get
-// its ID.
-func (r *MapRun) waitForOwn(ctx context.Context, task string) (*Info, error) {
+// waitForJobTask is Client.Wait for a task of the job. After the end of that task, another one can
+// get its ID.
+func (r *MapRun) waitForJobTask(ctx context.Context, task string) (*Info, error) {
 	t, err := r.c.Wait(ctx, task)
 	if t != nil && t.Job != r.ID {
 		return nil, fmt.Errorf("%w: task %s of job %s is no longer kept, and a later task has its ID", ErrNotFound, task, r.ID)
@@ -298,7 +298,7 @@ func (r *MapRun) Results(ctx context.Context) iter.Seq2[json.RawMessage, error] 
 			err = job.Run(ctx, r.c.farm, r.describe(), &r.progress, valuesTo(yield))
 		}
 		if err != nil {
-			yield(nil, r.explain(err))
+			yield(nil, r.wrapError(err))
 		}
 	}
 }
@@ -309,17 +309,18 @@ func (r *MapRun) Results(ctx context.Context) iter.Seq2[json.RawMessage, error] 
 func (r *MapRun) ResultsWith(ctx context.Context, o ResultOptions) iter.Seq2[InputResult, error] {
 	return func(yield func(InputResult, error) bool) {
 		if err := r.joinRunning(ctx); err != nil {
-			yield(InputResult{}, r.explain(err))
+			yield(InputResult{}, r.wrapError(err))
 			return
 		}
 		m := r.describe()
-		m.KeepInputs, m.OutDir = true, o.OutDir
+		m.KeepInputs = true
+		m.OutDir = o.OutDir
 		if o.OutDir != "" || o.EachFile != nil {
 			// The caller asks for the files, so a default to keep them becomes a request.
 			m.Spec.KeepFiles = m.Spec.KeepsFiles()
 		}
 		if err := job.Run(ctx, r.c.farm, m, &r.progress, r.c.outputTo(o, yield)); err != nil {
-			yield(InputResult{}, r.explain(err))
+			yield(InputResult{}, r.wrapError(err))
 		}
 	}
 }
@@ -329,9 +330,9 @@ func (r *MapRun) ResultsWith(ctx context.Context, o ResultOptions) iter.Seq2[Inp
 // earlier ones, so call Check first if the inputs can be read twice, as with Values.
 func (r *MapRun) Check(ctx context.Context) error {
 	if r.mayJoin { // joinRunning compares the inputs too
-		return r.explain(r.joinRunning(ctx))
+		return r.wrapError(r.joinRunning(ctx))
 	}
-	return r.explain(job.Compare(ctx, r.c.farm, r.describe()))
+	return r.wrapError(job.Compare(ctx, r.c.farm, r.describe()))
 }
 
 // Preview returns a sentence for each input that a new job with Here and Reuse would run, with its
@@ -350,18 +351,18 @@ func (r *MapRun) Preview(ctx context.Context) ([]string, error) {
 // queue is full, Submit waits.
 func (r *MapRun) Submit(ctx context.Context) (*Job, error) {
 	if err := r.joinRunning(ctx); err != nil {
-		return nil, r.explain(err)
+		return nil, r.wrapError(err)
 	}
 	m := r.describe()
 	m.Detached = true
 	sealed, err := job.HandOver(ctx, r.c.farm, m, &r.progress)
-	return jobOrError(sealed, r.explain(err))
+	return jobOrError(sealed, r.wrapError(err))
 }
 
-// explain returns an error of the map as a *MapError, and nil for nil.
-func (r *MapRun) explain(err error) error {
+// wrapError returns an error of the map as a *MapError, and nil for nil.
+func (r *MapRun) wrapError(err error) error {
 	if err == nil {
 		return nil
 	}
-	return &MapError{Job: r.ID, Err: exported(err)}
+	return &MapError{Job: r.ID, Err: publicError(err)}
 }

@@ -16,23 +16,23 @@ import (
 // describe translates the map into the description from which the internal job packages check it,
 // submit it and read its results.
 func (r *MapRun) describe() *describe.Map {
-	s := &r.spec
+	spec := &r.spec
 	m := &describe.Map{
-		ID: r.ID, Inputs: r.inputs, Findings: &r.findings, Kind: s.kind(), Spec: s.jobSpec(), Task: r.submission, BeginFold: r.beginFold,
-		Program: s.Program.payload(), Command: s.Command, Shell: s.Shell, Bash: s.Bash, Env: s.Env, Args: s.Args, Here: s.Here, Reuse: s.Reuse,
-		Shared: s.Shared, Files: s.Files, Grants: s.Grants, InputFiles: s.InputFiles, InputDir: s.InputDir,
-		Chunk: s.Chunk, Concurrency: s.Concurrency, StopAfter: s.StopAfter, Speculate: s.Speculate, IgnoreChanges: s.IgnoreChanges,
+		ID: r.ID, Inputs: r.inputs, Findings: &r.findings, Kind: spec.kind(), Spec: spec.jobSpec(), Task: r.submission, BeginFold: r.beginFold,
+		Program: spec.Program.payload(), Command: spec.Command, Shell: spec.Shell, Bash: spec.Bash, Env: spec.Env, Args: spec.Args, Here: spec.Here, Reuse: spec.Reuse,
+		Shared: spec.Shared, Files: spec.Files, Grants: spec.Grants, InputFiles: spec.InputFiles, InputDir: spec.InputDir,
+		Chunk: spec.Chunk, Concurrency: spec.Concurrency, StopAfter: spec.StopAfter, Speculate: spec.Speculate, IgnoreChanges: spec.IgnoreChanges,
 	}
-	// Engine can simply state the client's default engine: the tasks of a map have no namespace,
-	// and Engine applies to the fold only in an empty namespace. The check of the code then uses
-	// the default too.
+	// State the client's default engine, so that the check of the code uses it too. That cannot
+	// conflict with the engine of a namespace: the tasks of a map have none, and Engine applies to
+	// the fold only in an empty namespace.
 	if m.Spec.Engine == "" && conn.HasCell(m.Spec) {
 		m.Spec.Engine = r.c.conn.DefaultEngine
 	}
-	valuesOfMap.Copy(&m.Options, s)
-	if s.Supplied != nil {
+	valuesFromMap.Copy(&m.Options, spec)
+	if spec.Supplied != nil {
 		m.Supplied = payload.Store{}
-		for name, file := range s.Supplied {
+		for name, file := range spec.Supplied {
 			m.Supplied[name] = payload.SuppliedFile(file)
 		}
 	}
@@ -40,51 +40,52 @@ func (r *MapRun) describe() *describe.Map {
 }
 
 // jobSpec returns the part of the job's description that the map itself states.
-func (s *Map) jobSpec() *api.JobSpec {
-	spec := JobSpec{Source: s.Source, Call: s.Call, FoldNamespace: s.FoldNamespace, FoldCall: s.FoldCall, FoldAnyOrder: s.FoldAnyOrder, Strict: s.Strict,
-		Files: s.cellFiles(), Engine: s.Engine}.message()
-	spec.Kind, spec.Handler, spec.KeepFiles = s.kind().Stated(), s.Handler, s.KeepFiles
-	spec.KeepFailedFiles = s.KeepFailedFiles
-	spec.From, spec.FromAll, spec.After = s.From, s.FromAll, s.After
-	if s.kind().Has(kinds.KeptFiles) {
+func (m *Map) jobSpec() *api.JobSpec {
+	spec := JobSpec{Source: m.Source, Call: m.Call, FoldNamespace: m.FoldNamespace, FoldCall: m.FoldCall, FoldAnyOrder: m.FoldAnyOrder, Strict: m.Strict,
+		Files: m.cellFiles(), Engine: m.Engine}.message()
+	spec.Kind, spec.Handler = m.kind().Stated(), m.Handler
+	spec.KeepFiles, spec.KeepFailedFiles = m.KeepFiles, m.KeepFailedFiles
+	spec.From, spec.FromAll, spec.After = m.From, m.FromAll, m.After
+	if m.kind().Has(kinds.KeptFiles) {
 		// The default for created files; with Here they stay in the folder anyway.
-		spec.Leftovers = api.LeftoversOf(spec.Kind, !s.DiscardFiles && !s.Here)
+		spec.Leftovers = api.LeftoversOf(spec.Kind, !m.DiscardFiles && !m.Here)
 	}
 	if !spec.GetsProducts() { // the function gets the inputs, and not the results of earlier jobs
-		spec.Parameters = s.Program.payload().Parameters(s.Call)
+		spec.Parameters = m.Program.payload().Parameters(m.Call)
 	}
-	spec.Argv = s.Command
-	if s.Shell {
-		spec.Argv = []string{argv.Shell, "-c", strings.Join(s.Command, " ")}
+	spec.Argv = m.Command
+	if m.Shell {
+		spec.Argv = []string{argv.Shell, "-c", strings.Join(m.Command, " ")}
 	}
-	if s.Bash {
-		spec.Argv = shell.BashLine(strings.Join(s.Command, " "))
+	if m.Bash {
+		spec.Argv = shell.BashLine(strings.Join(m.Command, " "))
 	}
 	return spec
 }
 
 // submission returns the submission of a batch.
 func (r *MapRun) submission(b describe.Batch) (*api.Submit, error) {
-	s := &r.spec
+	spec := &r.spec
 	t := &Task{
-		ID: record.TaskID(r.ID, b.First), Job: r.ID, First: b.First, Call: s.Call, Inputs: b.Inputs, Command: b.Command, Args: s.Args,
-		WaitForRoom: true, Program: s.Program, Env: s.Env, KeepFiles: s.KeepFiles, KeepFailedFiles: s.KeepFailedFiles, Grants: s.Grants,
-		IgnoreExported: s.IgnoreExported,
+		ID: record.TaskID(r.ID, b.First), Job: r.ID, First: b.First, Call: spec.Call, Inputs: b.Inputs, Command: b.Command, Args: spec.Args,
+		WaitForRoom: true, Program: spec.Program, Env: spec.Env, KeepFiles: spec.KeepFiles, KeepFailedFiles: spec.KeepFailedFiles, Grants: spec.Grants,
+		IgnoreExported: spec.IgnoreExported,
 	}
-	if !s.kind().Has(kinds.Batch) { // a handler or command has one input in each task
-		t.Handler, t.Input, t.Inputs = s.Handler, b.Inputs[0], nil
+	if !spec.kind().Has(kinds.Batch) { // a handler or command has one input in each task
+		t.Handler, t.Input, t.Inputs = spec.Handler, b.Inputs[0], nil
 	}
-	optionsOfMap.Copy(t, s)
+	taskFromMap.Copy(t, spec)
 	return t.request(b.Wait)
 }
 
 // kind returns the kind of work of the map's tasks.
-func (s *Map) kind() *kinds.Kind { return kindOf(s.Handler, s.Program, s.Command) }
+func (m *Map) kind() *kinds.Kind { return kindOf(m.Handler, m.Program, m.Command) }
 
-// cellFiles returns the files that the cells of the map can read.
-func (s *Map) cellFiles() map[string][]byte {
-	if s.kind().Has(kinds.Bundles) {
+// cellFiles returns the files that the cells of the map can read. The files of a program or command
+// travel as attachments instead.
+func (m *Map) cellFiles() map[string][]byte {
+	if m.kind().Has(kinds.Bundles) {
 		return nil
 	}
-	return s.Files
+	return m.Files
 }

@@ -11,12 +11,13 @@ import (
 // have their initial values. If the map continues an earlier one with the same ID, beginFold
 // changes nothing. isNew reports that the job does not exist yet.
 func (r *MapRun) beginFold(ctx context.Context, source string) (isNew bool, err error) {
-	s := &r.spec
-	// A command without a source uses the function that the namespace has.
-	resets := !s.Continue && (source != "" || len(s.Command) == 0)
-	if s.FoldNamespace == "" {
+	spec := &r.spec
+	if spec.FoldNamespace == "" {
 		return false, nil
 	}
+	// A command without a source uses the function that the namespace has.
+	usesExistingFold := source == "" && len(spec.Command) > 0
+	resets := !spec.Continue && !usesExistingFold
 	job, err := r.c.farm.Job(ctx, r.ID)
 	isNew = errors.Is(err, ErrNotFound)
 	switch {
@@ -27,7 +28,8 @@ func (r *MapRun) beginFold(ctx context.Context, source string) (isNew bool, err 
 	case resets && job.Total > 0:
 		// The job has begun. The ID of the resetting task prevents a second reset only as long as
 		// farm keeps that task, so do not submit it again.
-		return false, r.c.checkFoldAlone(ctx, job, job.Incomplete != "" || job.Resumable())
+		foldsMore := job.Incomplete != "" || job.Resumable()
+		return false, r.c.checkFoldAlone(ctx, job, foldsMore)
 	}
 	if !resets {
 		return isNew, nil
@@ -37,10 +39,10 @@ func (r *MapRun) beginFold(ctx context.Context, source string) (isNew bool, err 
 
 // resetFold submits the task that gives the fold its fresh variables. The job waits for that task.
 func (r *MapRun) resetFold(ctx context.Context, source string) error {
-	s := &r.spec
-	engine := s.Engine
+	spec := &r.spec
+	engine := spec.Engine
 	if engine != "" { // a namespace with content keeps its own engine
-		info, err := r.c.Namespace(s.FoldNamespace).Show(ctx)
+		info, err := r.c.Namespace(spec.FoldNamespace).Show(ctx)
 		if err != nil && !errors.Is(err, ErrNotFound) {
 			return err
 		}
@@ -48,7 +50,7 @@ func (r *MapRun) resetFold(ctx context.Context, source string) error {
 			engine = ""
 		}
 	}
-	begin := Task{ID: beginID(r.ID), Namespace: s.FoldNamespace, Source: source, Engine: engine, Args: s.Args, Files: s.cellFiles(), Timeout: s.Timeout}
+	begin := Task{ID: beginID(r.ID), Namespace: spec.FoldNamespace, Source: source, Engine: engine, Args: spec.Args, Files: spec.cellFiles(), Timeout: spec.Timeout}
 	// Awaited keeps farm from advising a retry of this task, which could reset the total of a later
 	// job. The job itself reports a failure.
 	_, err := r.c.Submit(taskopts.Awaited(ctx), begin)

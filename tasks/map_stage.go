@@ -1,6 +1,7 @@
 package tasks
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -18,7 +19,7 @@ import (
 func (r *MapRun) Inputs(ctx context.Context) iter.Seq2[json.RawMessage, error] {
 	inputs, err := check.Inputs(ctx, r.c.farm, r.describe())
 	if err != nil {
-		return func(yield func(json.RawMessage, error) bool) { yield(nil, exported(err)) }
+		return func(yield func(json.RawMessage, error) bool) { yield(nil, publicError(err)) }
 	}
 	return inputs
 }
@@ -34,10 +35,10 @@ func (h *JobHandle) FirstCause(ctx context.Context, position uint64) (job string
 	}
 	from, fromAll, after := stage.Earlier()
 	for i, id := range slices.Concat(from, fromAll, after) {
-		// isWhole: the stage needs that whole job, and not one input.
-		earlier, isWhole := h.c.JobHandle(id), i >= len(from)
+		earlier := h.c.JobHandle(id)
+		needsWholeJob := i >= len(from) // of a job in From, the stage needs only the same position
 		cause, err := earlier.firstFailure(ctx, func(e *InputError) bool {
-			return isWhole || (e.Position == position && !e.Fold && !e.Joined)
+			return needsWholeJob || (e.Position == position && !e.Fold && !e.Joined)
 		})
 		switch {
 		case err != nil:
@@ -46,7 +47,7 @@ func (h *JobHandle) FirstCause(ctx context.Context, position uint64) (job string
 			return earlier.FirstCause(ctx, cause.Position)
 		case cause != nil:
 			return id, cause, nil
-		case isWhole:
+		case needsWholeJob:
 			if j, err := earlier.Get(ctx); err != nil || (!j.Finished.IsZero() && j.State != "succeeded") {
 				return id, nil, err
 			}
@@ -59,20 +60,23 @@ func (h *JobHandle) FirstCause(ctx context.Context, position uint64) (job string
 // itself comes before a skipped one, and that before a cancelled one, because one failure can
 // cancel the rest of its job.
 func (h *JobHandle) firstFailure(ctx context.Context, wanted func(*InputError) bool) (first *InputError, err error) {
-	rank := func(e *InputError) []uint64 {
+	rank := func(e *InputError) int {
 		switch {
 		case errors.Is(e, ErrCancelled):
-			return []uint64{2, e.Position}
+			return 2
 		case errors.Is(e, ErrSkipped):
-			return []uint64{1, e.Position}
+			return 1
 		}
-		return []uint64{0, e.Position}
+		return 0
+	}
+	explainsMore := func(a, b *InputError) bool {
+		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.Position, b.Position)) < 0
 	}
 	for e, err := range h.Failures(ctx) {
 		if err != nil && first == nil {
 			return nil, err
 		}
-		if err == nil && wanted(e) && (first == nil || slices.Compare(rank(e), rank(first)) < 0) {
+		if err == nil && wanted(e) && (first == nil || explainsMore(e, first)) {
 			first = e
 		}
 	}

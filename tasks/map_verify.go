@@ -45,12 +45,12 @@ func newFinding(f *api.Finding) Finding { return Finding{f.Code, f.Function, f.M
 // inputs have started. So call Verify first if the inputs can be read twice, as with Values.
 func (r *MapRun) Verify(ctx context.Context) (warnings []Finding, err error) {
 	m := r.describe()
-	found, err := check.WithInputs(ctx, r.c.farm, m)
-	for _, f := range found {
+	findings, err := check.WithInputs(ctx, r.c.farm, m)
+	for _, f := range findings {
 		warnings = append(warnings, newFinding(f))
 	}
 	if m.AsksToSpeculate() && kinds.AsksToWrite(m.Grants) {
 		warnings = append(warnings, Finding{Code: warning.NoSpeculation, Message: warning.NoSecondAttempts})
 	}
-	return warnings, r.explain(err)
+	return warnings, r.wrapError(err)
 }

@@ -81,7 +81,8 @@ func encodeArguments(args []any) (*arguments, error) {
 			return nil, fmt.Errorf("%w: argument %d: %w", ErrLimit, i+1, err)
 		}
 		warnOnce(value.UnsentWarning("an argument", reflect.ValueOf(arg)))
-		list, size = append(list, encoded), size+len(encoded)
+		list = append(list, encoded)
+		size += len(encoded)
 	}
 	switch {
 	case size > protocol.MaxArguments:
@@ -101,41 +102,45 @@ func encodeArguments(args []any) (*arguments, error) {
 // nothing.
 //
 // Work.IsMessage means that the method is called once with the encoded arguments, as for a message.
-func (t *Task) addMethod(s *api.Submit) error {
-	switch {
-	case t.arguments == nil && t.Namespace == "": // a function or a command
+func (t *Task) addMethod(msg *api.Submit) error {
+	if t.arguments == nil && t.Namespace == "" { // a function or a command
 		return nil
-	case t.arguments == nil: // the user has set Call, and any arguments are JSON in Inputs
-	case t.Namespace == "":
-		return fmt.Errorf("the method %s needs a Namespace for its fields", t.Call)
-	case len(t.Inputs) > 0:
-		return errors.New("a task from Method has its arguments, so it cannot have Inputs")
-	case t.arguments.large != nil:
-		s.Work.IsMessage = true
-	default:
-		s.Work.IsMessage, s.Work.Encoded = true, t.arguments.plain
-		// Inputs has the JSON of each encoded argument, which stays empty here.
-		s.Work.Inputs = make([][]byte, len(s.Work.Encoded))
+	}
+	// Without arguments, the user has set Call directly, and any arguments are JSON in Inputs.
+	if t.arguments != nil {
+		if t.Namespace == "" {
+			return fmt.Errorf("the method %s needs a Namespace for its fields", t.Call)
+		}
+		if len(t.Inputs) > 0 {
+			return errors.New("a task from Method has its arguments, so it cannot have Inputs")
+		}
+		msg.Work.IsMessage = true
+		if t.arguments.large == nil {
+			msg.Work.Encoded = t.arguments.plain
+			// Inputs has the JSON of each encoded argument, which stays empty here.
+			msg.Work.Inputs = make([][]byte, len(msg.Work.Encoded))
+		}
 	}
 	if t.Program == nil && t.content().Arguments == nil {
 		// A deployed call with small arguments has nothing to upload. Without a kind of work, the
 		// client skips the handling of attachments. The leader fills the kind in.
-		s.Kind = ""
+		msg.Kind = ""
 	}
-	s.Needs = kinds.WithLevel(s.Needs, kinds.MethodsLevel) // the worker must support methods
+	msg.Needs = kinds.WithLevel(msg.Needs, kinds.MethodsLevel) // the worker must support methods
 	return kinds.CheckMethod(t.Call, t.Job, len(t.Inputs))
 }
 
 // inlineArguments lets large arguments travel in the request itself, because a subtask has no
 // attachments.
 func (t *Task) inlineArguments() error {
-	switch a := t.arguments; {
-	case a == nil || a.large == nil:
-	case len(a.plain) == 0:
-		return fmt.Errorf("%w: the arguments have %d bytes, the limit for a subtask is %d", ErrLimit, a.large.Size, taskopts.MaxSubmissionBytes)
-	default:
-		t.arguments = &arguments{plain: a.plain}
+	args := t.arguments
+	if args == nil || args.large == nil {
+		return nil
 	}
+	if len(args.plain) == 0 {
+		return fmt.Errorf("%w: the arguments have %d bytes, the limit for a subtask is %d", ErrLimit, args.large.Size, taskopts.MaxSubmissionBytes)
+	}
+	t.arguments = &arguments{plain: args.plain}
 	return nil
 }
 
@@ -146,6 +151,7 @@ func (t *Task) readArguments(s *api.Submit) {
 	}
 }
 
+// decodeExactly is Decode for the result of a method, which arrives in farm's own encoding.
 func (i *Info) decodeExactly(to any) error {
 	if v := reflect.ValueOf(to); v.Kind() != reflect.Pointer || v.IsNil() {
 		return fmt.Errorf("%w: Decode needs a pointer to a variable, not %T", ErrInvalid, to)

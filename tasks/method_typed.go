@@ -147,15 +147,15 @@ func decodeMethodResult(info *Info, method string, out any) error {
 // checkCallOfOwner returns ErrConflict unless the task that holds the unique key of t makes the
 // same call.
 func (c *Client) checkCallOfOwner(ctx context.Context, t *Task, owner *Info) error {
-	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_GetWork{GetWork: &api.GetWork{Task: owner.ID}}}, false)
+	r, err := c.do(ctx, &api.Call{Op: &api.Call_GetWork{GetWork: &api.GetWork{Task: owner.ID}}})
 	if err != nil {
 		return fmt.Errorf("input of task %s: %w", owner.ID, err)
 	}
-	w := r.GetWork().GetWork()
-	sameMethod := owner.Namespace == t.Namespace && w.GetCall() == t.Call && w.GetIsMessage()
+	work := r.GetWork().GetWork()
+	sameMethod := owner.Namespace == t.Namespace && work.GetCall() == t.Call && work.GetIsMessage()
 	// Of large arguments, the farm shows only the size.
 	areSmall := r.GetWork().GetAttached().GetInput() == nil && t.arguments.large == nil
-	sameArguments := areSmall && slices.EqualFunc(w.GetEncoded(), t.arguments.plain, bytes.Equal)
+	sameArguments := areSmall && slices.EqualFunc(work.GetEncoded(), t.arguments.plain, bytes.Equal)
 	if !sameMethod || !sameArguments {
 		return fmt.Errorf("%w: task %s holds the unique key %q, and may make another call; to accept its result, use Submit and Result",
 			ErrConflict, owner.ID, t.Unique.Key)
@@ -206,8 +206,8 @@ func (t Task) withCallOptions(options Task) Task {
 
 // checkOnlyOptions returns an error if options would change what a typed call does.
 func (t *Task) checkOnlyOptions() error {
-	const options = kinds.KeptFiles | kinds.Grants
-	if t.parts(t.kind())&^options != 0 {
+	const allowedParts = kinds.KeptFiles | kinds.Grants
+	if otherParts := t.parts(t.kind()) &^ allowedParts; otherParts != 0 {
 		return errors.New("its options cannot have a Namespace, code, inputs or files")
 	}
 	return nil
@@ -226,7 +226,7 @@ func methodName(function reflect.Value) (string, error) {
 			continue
 		}
 		name := receiver.Name() + "." + m.Name
-		// The pointer's method is then a generated wrapper, so look at the value's method.
+		// With a value receiver, the pointer's method is always generated, so examine the value's.
 		onValue, hasValueReceiver := receiver.MethodByName(m.Name)
 		if hasValueReceiver {
 			m = onValue

@@ -21,33 +21,33 @@ import (
 //
 // Each namespace remembers the ID for as long as it has the effect of the set.
 func (v *View) WithID(id string) *View {
-	w := *v
-	w.id = id
-	return &w
+	copied := *v
+	copied.id = id
+	return &copied
 }
 
 // WithID is like [View.WithID] for the variables of one namespace. It does not apply to tasks, or
 // to SetJSONAsync.
 func (n *Namespace) WithID(id string) *Namespace {
-	w := *n
-	w.id = id
-	return &w
+	copied := *n
+	copied.id = id
+	return &copied
 }
 
-// nameChange gives a set the ID by which the farm finds its earlier call. The ID has two parts. The
-// first, q.Request, stands for the user's ID, the namespace and the variable, and the second for
-// the value. The farm refuses a second value with the same first part.
-func (n *Namespace) nameChange(q *api.SetKey, x *sentValue) {
+// setRepeatableID gives a set the ID by which the farm finds its earlier call. The ID has two
+// parts. The first, q.Request, stands for the user's ID, the namespace and the variable, and the
+// second for the value. The farm refuses a second value with the same first part.
+func (n *Namespace) setRepeatableID(q *api.SetKey, sent *sentValue) {
 	q.Name = n.id
 	q.Request = fmt.Sprintf("set-%.12x-", sha256.Sum256(fmt.Appendf(nil, "%q %q %q", n.id, n.name, q.Key)))
-	q.Id = fmt.Sprintf("%s%.12x", q.Request, x.sum())
+	q.Id = fmt.Sprintf("%s%.12x", q.Request, sent.sum())
 }
 
-// gatherSets returns a context that collects the outcomes of a named set in one or several
+// collectNamedSets returns a context that collects the outcomes of a named set in one or several
 // namespaces. The caller must call the returned function after the last set, to print one notice
 // for all of them. If ctx already collects outcomes, that function does nothing, because the
 // creator of ctx tells the user.
-func gatherSets(ctx context.Context, id, key string) (_ context.Context, tell func()) {
+func collectNamedSets(ctx context.Context, id, key string) (_ context.Context, tell func()) {
 	if id == "" || warning.NamedSetsOf(ctx) != nil {
 		return ctx, func() {}
 	}
@@ -61,7 +61,7 @@ func gatherSets(ctx context.Context, id, key string) (_ context.Context, tell fu
 
 // setOnce makes a set with the ID of the namespace, and reports a skip or a conflict.
 func (n *Namespace) setOnce(ctx context.Context, q *api.SetKey) error {
-	ctx, tell := gatherSets(ctx, n.id, q.Key)
+	ctx, tell := collectNamedSets(ctx, n.id, q.Key)
 	defer tell()
 	t, err := n.change(ctx, "set "+q.Key+" in", &api.Call{Op: &api.Call_Set{Set: q}})
 	switch sets := warning.NamedSetsOf(ctx); {
@@ -73,8 +73,8 @@ func (n *Namespace) setOnce(ctx context.Context, q *api.SetKey) error {
 	return err
 }
 
-// named returns a task with the ID of the view, unless it has its own.
-func (v *View) named(t Task) Task {
+// withDefaultID returns a task with the ID of the view, unless it has its own.
+func (v *View) withDefaultID(t Task) Task {
 	t.ID = cmp.Or(t.ID, v.id)
 	return t
 }

@@ -54,8 +54,8 @@ func (n *Namespace) Stale() *Namespace {
 	return &s
 }
 
-// check refuses a group, and an empty name, which would mean a private namespace in a Task.
-func (n *Namespace) check() error {
+// checkName refuses a group, and an empty name, which would mean a private namespace in a Task.
+func (n *Namespace) checkName() error {
 	if n.name == "" {
 		return fmt.Errorf("%w: a namespace needs a name", ErrInvalid)
 	}
@@ -64,7 +64,7 @@ func (n *Namespace) check() error {
 
 // Exec executes a cell in the namespace and waits until it has ended. See Client.Run.
 func (n *Namespace) Exec(ctx context.Context, source string) (*Info, error) {
-	if err := n.check(); err != nil {
+	if err := n.checkName(); err != nil {
 		return nil, err
 	}
 	return n.c.Run(ctx, Task{Namespace: n.name, Source: source})
@@ -86,14 +86,14 @@ func (n *Namespace) Set(ctx context.Context, key string, v any) error {
 }
 
 func (n *Namespace) set(ctx context.Context, key string, v reflect.Value, mode gotypes.Mode) error {
-	if err := n.check(); err != nil {
+	if err := n.checkName(); err != nil {
 		return err
 	}
-	x, err := encode(v, mode)
+	sent, err := encode(v, mode)
 	if err != nil {
 		return n.setError(key, err)
 	}
-	return n.setValue(ctx, key, x, &api.SetKey{})
+	return n.setValue(ctx, key, sent, &api.SetKey{})
 }
 
 // SetJSON sets a variable to a JSON value of at most MaxSetBytes. It waits for its turn among the
@@ -115,16 +115,16 @@ func (n *Namespace) SetJSONData(ctx context.Context, key string, value json.RawM
 //
 // It serves farm's own tools. Other programs have [Var.Push].
 func JSONSetter(value json.RawMessage, isData bool) func(ctx context.Context, n *Namespace, key string) error {
-	x := &sentValue{data: value, strict: !isData}
+	sent := &sentValue{data: value, strict: !isData}
 	return func(ctx context.Context, n *Namespace, key string) error {
-		return n.setValue(ctx, key, x, &api.SetKey{})
+		return n.setValue(ctx, key, sent, &api.SetKey{})
 	}
 }
 
 // changeID returns the ID of a change. The farm does not compare the values of two changes with one
 // ID, so the ID depends on the value.
-func (n *Namespace) changeID(request, key string, x *sentValue) string {
-	return fmt.Sprintf("set-%.16x", sha256.Sum256(fmt.Appendf(nil, "%q %q %q %x", request, n.name, key, x.sum())))
+func (n *Namespace) changeID(request, key string, sent *sentValue) string {
+	return fmt.Sprintf("set-%.16x", sha256.Sum256(fmt.Appendf(nil, "%q %q %q %x", request, n.name, key, sent.sum())))
 }
 
 // SetJSONAs is like SetJSON, but can be repeated after an error such as ErrUnavailable. request is
@@ -135,9 +135,11 @@ func (n *Namespace) SetJSONAs(ctx context.Context, request, key string, value js
 	return n.setAs(ctx, request, key, &sentValue{data: value, strict: true})
 }
 
-func (n *Namespace) setAs(ctx context.Context, request, key string, x *sentValue) error {
-	q := &api.SetKey{Id: n.changeID(request, key, x)}
-	// An earlier release has used this ID as it is, so keep it if that task exists.
+// setAs makes a repeatable set. Its ID begins with q.Request, which does not depend on the variable
+// or the value, so that the farm can refuse another change with the same request.
+func (n *Namespace) setAs(ctx context.Context, request, key string, sent *sentValue) error {
+	q := &api.SetKey{Id: n.changeID(request, key, sent)}
+	// An earlier release has used the ID without that prefix, so keep it if that task exists.
 	switch _, err := n.c.farm.TaskWithOptions(ctx, q.Id); {
 	case errors.Is(err, ErrNotFound):
 		q.Request = fmt.Sprintf("set-%.12x-", sha256.Sum256(fmt.Appendf(nil, "%q %q", request, n.name)))
@@ -145,31 +147,31 @@ func (n *Namespace) setAs(ctx context.Context, request, key string, x *sentValue
 	case err != nil:
 		return err
 	}
-	return n.setValue(ctx, key, x, q)
+	return n.setValue(ctx, key, sent, q)
 }
 
 // setValue sets a variable. q has the options, and can have the ID of the change.
-func (n *Namespace) setValue(ctx context.Context, key string, x *sentValue, q *api.SetKey) error {
-	if err := n.check(); err != nil {
+func (n *Namespace) setValue(ctx context.Context, key string, sent *sentValue, q *api.SetKey) error {
+	if err := n.checkName(); err != nil {
 		return err
 	}
-	if err := x.checkSize(); err != nil {
+	if err := sent.checkSize(); err != nil {
 		return n.setError(key, err)
 	}
-	x.describe(q, n.name, key)
-	switch {
-	case q.Id != "": // the caller has chosen the ID
-	case n.id != "":
-		n.nameChange(q, x)
-	default:
-		q.Id = NewID()
+	sent.fillRequest(q, n.name, key)
+	if q.Id == "" {
+		if n.id != "" {
+			n.setRepeatableID(q, sent)
+		} else {
+			q.Id = NewID()
+		}
 	}
-	if x.size() >= chunk.LargeBytes { // the client converts a large value itself if it can
-		if err := n.setPrepared(ctx, x, q); !errors.Is(err, form.ErrNeedsLeader) {
+	if sent.size() >= chunk.LargeBytes { // the client converts a large value itself if it can
+		if err := n.setPrepared(ctx, sent, q); !errors.Is(err, form.ErrNeedsLeader) {
 			return err
 		}
 	}
-	if err := n.c.addValue(ctx, x, q); err != nil {
+	if err := n.c.addValue(ctx, sent, q); err != nil {
 		return n.setError(key, err)
 	}
 	return n.sendSet(ctx, q)
@@ -192,7 +194,7 @@ func (n *Namespace) setError(key string, err error) error {
 // set the same variable again. The value must fit into one request (MaxCall).
 func (n *Namespace) SetJSONAsync(ctx context.Context, key string, value json.RawMessage, done func(error)) error {
 	msg := &api.Call{Op: &api.Call_Set{Set: &api.SetKey{Id: NewID(), Namespace: n.name, Key: key, Json: value, Strict: true}}}
-	return n.async(ctx, msg, true, func(r *api.Reply, err error) {
+	return n.async(ctx, msg, true /* long */, func(r *api.Reply, err error) {
 		if err == nil && !hasSucceeded(r) {
 			err = newInfo(r.GetTask()).Err()
 		}
@@ -207,7 +209,7 @@ func hasSucceeded(r *api.Reply) bool { return State(r.GetTask().GetState()) == S
 // VariableAsync is like Variable, but does not wait. It is for programs with thousands of calls in
 // flight; see Client.RunAsync.
 func (n *Namespace) VariableAsync(ctx context.Context, key string, done func(*Variable, error)) error {
-	return n.async(ctx, n.getCall(key), false, func(r *api.Reply, err error) {
+	return n.async(ctx, n.getCall(key), false /* long */, func(r *api.Reply, err error) {
 		switch {
 		case err != nil:
 			done(nil, err)
@@ -230,13 +232,13 @@ func (n *Namespace) Delete(ctx context.Context, key string) error {
 // ErrConflict if others have set timers there, which would create it again, or if a loop runs in
 // the namespace.
 func (n *Namespace) Drop(ctx context.Context) error {
-	return n.drop(ctx, false)
+	return n.drop(ctx, false /* withTimers */)
 }
 
 // DropWithTimers is like Drop, but the same commit also cancels the timers that others have set for
 // the namespace. The token must apply to all its timers.
 func (n *Namespace) DropWithTimers(ctx context.Context) error {
-	return n.drop(ctx, true)
+	return n.drop(ctx, true /* withTimers */)
 }
 
 func (n *Namespace) drop(ctx context.Context, withTimers bool) error {
@@ -276,7 +278,7 @@ func (n *Namespace) History(ctx context.Context) ([]NamespaceVersion, error) {
 // include ErrNotFound if farm does not have the version, and ErrConflict if a loop runs in the
 // namespace.
 func (n *Namespace) Restore(ctx context.Context, version uint64) error {
-	return n.writeOrForget(ctx, "restore", &api.Call{Op: &api.Call_Restore{Restore: &api.RestoreNamespace{Id: NewID(), Namespace: n.name, Version: version}}})
+	return n.writeAndDropRefused(ctx, "restore", &api.Call{Op: &api.Call_Restore{Restore: &api.RestoreNamespace{Id: NewID(), Namespace: n.name, Version: version}}})
 }
 
 // Fork copies the committed content of the namespace to a new namespace with the name to. Queued
@@ -284,12 +286,12 @@ func (n *Namespace) Restore(ctx context.Context, version uint64) error {
 // whole round. Fork logs a warning if a loop has failed there. Errors include ErrConflict if the
 // new name exists, ErrNotFound and ErrLimit.
 func (n *Namespace) Fork(ctx context.Context, to string) error {
-	if err := n.check(); err != nil {
+	if err := n.checkName(); err != nil {
 		return err
 	}
 	n.warnOfUnfinishedLoop(ctx)
 	target := &Namespace{c: n.c, name: to}
-	return target.writeOrForget(ctx, "fork "+n.name+" to", &api.Call{Op: &api.Call_Fork{Fork: &api.ForkNamespace{Id: NewID(), Namespace: to, From: n.name}}})
+	return target.writeAndDropRefused(ctx, "fork "+n.name+" to", &api.Call{Op: &api.Call_Fork{Fork: &api.ForkNamespace{Id: NewID(), Namespace: to, From: n.name}}})
 }
 
 // Contents is the content of a namespace at one version, in an opaque encoding. Export in package
@@ -328,7 +330,7 @@ func (n *Namespace) Import(ctx context.Context, items map[string][]byte) error {
 //
 // It serves farm's own tools. Other programs have RestoreNamespace in package backup.
 func (n *Namespace) ImportWithTimers(ctx context.Context, items map[string][]byte, timers []*api.RestoredTimer, chunks []chunk.Chunk) error {
-	if err := n.check(); err != nil {
+	if err := n.checkName(); err != nil {
 		return err
 	}
 	// One item of an export records the named work that has run in the namespace.
@@ -342,7 +344,7 @@ func (n *Namespace) ImportWithTimers(ctx context.Context, items map[string][]byt
 	if err != nil {
 		return fmt.Errorf("import into %s: %w", n.name, err)
 	}
-	return n.writeOrForget(ctx, "import into", &api.Call{Op: &api.Call_Import{Import: q}})
+	return n.writeAndDropRefused(ctx, "import into", &api.Call{Op: &api.Call_Import{Import: q}})
 }
 
 // NamespaceInfo describes a namespace.
@@ -400,8 +402,7 @@ func (n *Namespace) Items(ctx context.Context) (map[string][]byte, error) {
 //
 // It serves farm's own tools, and other programs do not need it.
 func (n *Namespace) ItemsWith(ctx context.Context, variables ...string) (map[string][]byte, error) {
-	// The key of a variable is "v/" and its name.
-	c, err := n.readContents(ctx, func(key string) bool { return slices.Contains(variables, strings.TrimPrefix(key, "v/")) })
+	c, err := n.readContents(ctx, func(key string) bool { return slices.Contains(variables, strings.TrimPrefix(key, variablePrefix)) })
 	if err != nil {
 		return nil, err
 	}
@@ -433,7 +434,7 @@ func (c *Client) NamespacePage(ctx context.Context, pattern, cursor string) (pag
 			return nil, "", fmt.Errorf("list namespaces: %w", err)
 		}
 	}
-	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ListNamespaces{ListNamespaces: &api.ListNamespaces{From: cursor, Pattern: pattern}}}, false)
+	r, err := c.do(ctx, &api.Call{Op: &api.Call_ListNamespaces{ListNamespaces: &api.ListNamespaces{From: cursor, Pattern: pattern}}})
 	if err != nil {
 		return nil, "", fmt.Errorf("list namespaces: %w", err)
 	}
@@ -448,16 +449,17 @@ func (c *Client) NamespacePage(ctx context.Context, pattern, cursor string) (pag
 	return page, next, nil
 }
 
+// read makes a call that reads the namespace.
 func (n *Namespace) read(ctx context.Context, msg *api.Call) (*api.Reply, error) {
-	if err := n.check(); err != nil {
+	if err := n.checkName(); err != nil {
 		return nil, err
 	}
 	msg.Stale = n.stale
-	return n.c.conn.Do(ctx, msg, false)
+	return n.c.do(ctx, msg)
 }
 
 func (n *Namespace) async(ctx context.Context, msg *api.Call, long bool, done func(*api.Reply, error)) error {
-	if err := n.check(); err != nil {
+	if err := n.checkName(); err != nil {
 		return err
 	}
 	_, err := n.c.conn.Start(ctx, msg, long, done)
@@ -473,7 +475,7 @@ func (n *Namespace) write(ctx context.Context, verb string, msg *api.Call) error
 
 // change is like write, but also returns the farm's first answer.
 func (n *Namespace) change(ctx context.Context, verb string, msg *api.Call) (*api.Task, error) {
-	if err := n.check(); err != nil {
+	if err := n.checkName(); err != nil {
 		return nil, err
 	}
 	if err := n.c.refuseIfHeld(ctx, n.name); err != nil {
@@ -500,7 +502,7 @@ func newNamespaceInfo(n *api.Namespace) *NamespaceInfo {
 	out := &NamespaceInfo{Name: n.GetName(), Version: n.GetVersion(), Epoch: n.GetEpoch(), Worker: n.GetWorker(), Engine: n.GetEngine(), Items: int(n.GetItems()),
 		Bytes: int64(n.GetBytes()), Queue: int(n.GetQueue()), Created: unixTime(n.GetCreated()), Changed: unixTime(n.GetChanged())}
 	for _, v := range n.GetVariables() {
-		out.Variables = append(out.Variables, VariableInfo{v.Name, v.Type, int64(v.Bytes), v.Version})
+		out.Variables = append(out.Variables, VariableInfo{Name: v.Name, Type: v.Type, Bytes: int64(v.Bytes), Version: v.Version})
 	}
 	for _, d := range n.GetDeclarations() {
 		out.Declarations = append(out.Declarations, DeclarationInfo{d.Name, d.Kind, d.Source})

@@ -15,19 +15,21 @@ import (
 // Errors include ErrNotFound if the node does not exist, ErrConflict if the remaining nodes could
 // not work without it, and ErrUnavailable.
 func (c *Client) RemoveNode(ctx context.Context, id string) error {
-	st, err := c.Status(ctx)
+	status, err := c.Status(ctx)
 	if err != nil {
 		return err
 	}
-	has := func(id string) int { return slices.IndexFunc(st.Nodes, func(n NodeStatus) bool { return n.ID == id }) }
-	if has(id) < 0 {
+	indexOf := func(id string) int {
+		return slices.IndexFunc(status.Nodes, func(n NodeStatus) bool { return n.ID == id })
+	}
+	if indexOf(id) < 0 {
 		return fmt.Errorf("remove node: %w: there is no node %s", ErrNotFound, id)
 	}
-	leader := has(st.Leader)
+	leader := indexOf(status.Leader)
 	if leader < 0 {
 		return fmt.Errorf("remove node %s: %w: there is no leader", id, ErrUnavailable)
 	}
-	client, err := c.conn.Dial(st.Nodes[leader].API)
+	client, err := c.conn.Dial(status.Nodes[leader].API)
 	if err != nil {
 		return fmt.Errorf("remove node %s: %w", id, err)
 	}

@@ -30,25 +30,26 @@ func Views(ctx context.Context, addrs ...string) []NodeView { return Options{}.V
 
 // Views is like the function Views, with the token of these options.
 func (o Options) Views(ctx context.Context, addrs ...string) []NodeView {
-	d, err := o.newDialer(addrs)
+	dialer, err := o.newDialer(addrs)
 	if err != nil {
 		return []NodeView{{Address: strings.Join(addrs, ","), Err: err}}
 	}
 	var mu sync.Mutex
-	var out []NodeView
-	var left sync.WaitGroup
+	var views []NodeView
+	var pending sync.WaitGroup
 	asked := map[string]bool{}
 	var ask func(addr string)
-	ask = func(addr string) { // must hold mu
+	// ask asks a node in the background, and then the members that it names. The caller holds mu.
+	ask = func(addr string) {
 		if addr == "" || asked[addr] || len(asked) >= conn.MaxNodes {
 			return
 		}
 		asked[addr] = true
-		left.Go(func() {
-			v := askNode(ctx, d, addr)
+		pending.Go(func() {
+			v := askNode(ctx, dialer, addr)
 			mu.Lock()
 			defer mu.Unlock()
-			out = append(out, v)
+			views = append(views, v)
 			if v.Status == nil {
 				return
 			}
@@ -62,9 +63,9 @@ func (o Options) Views(ctx context.Context, addrs ...string) []NodeView {
 		ask(a)
 	}
 	mu.Unlock()
-	left.Wait()
-	slices.SortFunc(out, func(a, b NodeView) int { return strings.Compare(a.ID+" "+a.Address, b.ID+" "+b.Address) })
-	return out
+	pending.Wait()
+	slices.SortFunc(views, func(a, b NodeView) int { return strings.Compare(a.ID+" "+a.Address, b.ID+" "+b.Address) })
+	return views
 }
 
 func askNode(ctx context.Context, d *conn.Dialer, addr string) NodeView {

@@ -55,7 +55,7 @@ func TestHandlerKeepsItsUnitsUntilItReturns(t *testing.T) {
 
 func TestInvalidOffers(t *testing.T) {
 	for _, o := range []WorkerOptions{{CPUs: -1}, {Memory: -1}, {Resources: map[string][]string{"gpu": nil}}, {Resources: map[string][]string{"gpu": {"0", "0"}}}} {
-		if err := o.defaults(); !errors.Is(err, ErrInvalid) {
+		if err := o.fillAndCheck(); !errors.Is(err, ErrInvalid) {
 			t.Errorf("%+v: %v", o, err)
 		}
 	}

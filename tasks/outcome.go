@@ -16,28 +16,33 @@ import (
 	"farm/internal/work/mapjob"
 )
 
+// This file calls a handler, and turns its outcome into the report for the farm. An assignment is
+// the worker's state of one attempt, and its cause is the reason why the worker has ended the
+// handler's context, if it has.
+
 // Limits of the report on an attempt. The farm accepts reports of this size.
 const (
 	// MaxResult is the greatest size of a handler's result and output together, in bytes.
-	MaxResult    = 480 << 10
-	maxCause     = 256      // greatest size of a cause, in bytes
-	maxErrorText = 16 << 10 // greatest size of an error's message, in bytes
-	maxStack     = 64       // greatest number of lines of a panic's stack
+	MaxResult     = 480 << 10
+	maxCause      = 256      // greatest size of a cause, in bytes
+	maxErrorText  = 16 << 10 // greatest size of an error's message, in bytes
+	maxStackLines = 64       // greatest number of lines of a panic's stack
+	maxFrameText  = 512      // greatest size of the call and of the position in such a line, in bytes
 )
 
 // outcome is the outcome of one call of a handler.
 type outcome struct {
-	value  json.RawMessage
-	typ    string
-	err    error
-	stack  []string      // stack of a panic
-	waited time.Duration // not 0 if the worker has stopped waiting for the handler: how long it had waited
+	value          json.RawMessage
+	resultType     string
+	err            error
+	stack          []string      // stack of a panic
+	abandonedAfter time.Duration // how long the worker has waited in vain for the handler to return, or 0
 }
 
 // panicError is the error of a handler that panicked or ended its goroutine.
-type panicError struct{ what string }
+type panicError struct{ message string }
 
-func (e *panicError) Error() string { return e.what }
+func (e *panicError) Error() string { return e.message }
 
 // callHandler calls the handler of an attempt. It stores the outcome through a pointer, because it
 // never returns if the handler calls runtime.Goexit.
@@ -47,13 +52,13 @@ func callHandler(a *assignment, out *outcome) {
 		if returned {
 			return
 		}
-		what := "the handler ended its goroutine"
+		message := "the handler ended its goroutine"
 		if p := recover(); p != nil {
-			what = fmt.Sprint(p)
+			message = fmt.Sprint(p)
 		}
-		*out = outcome{err: &panicError{what}, stack: stackLines(string(debug.Stack()))}
-		a.runner.warnings.Error("a handler panicked", "task", a.Task, "attempt", a.Number, "handler", a.visible.Handler,
-			"panic", text.Clip(what, maxErrorText), "stack", out.stack)
+		*out = outcome{err: &panicError{message}, stack: stackLines(string(debug.Stack()))}
+		a.runner.warnings.Error("a handler panicked", "task", a.Task, "attempt", a.Number, "handler", a.public.Handler,
+			"panic", text.Clip(message, maxErrorText), "stack", out.stack)
 	}()
 	var value json.RawMessage
 	err := a.readProducts() // in a pipeline, the input consists of the results of earlier jobs
@@ -61,68 +66,70 @@ func callHandler(a *assignment, out *outcome) {
 		value, err = a.handler.call(a.ctx, a.input)
 	}
 	returned = true
-	*out = outcome{value: value, typ: a.handler.resultType, err: err}
-	if e := out.snoozed(); e != nil {
-		out.err = a.checkSnooze(e)
+	*out = outcome{value: value, resultType: a.handler.resultType, err: err}
+	if snooze := out.snoozed(); snooze != nil {
+		out.err = a.checkSnooze(snooze)
 	}
 }
 
 // stackLines returns the frames of a printed stack from the panic on, one in each line.
 func stackLines(stack string) []string {
 	lines := strings.Split(strings.TrimSpace(stack), "\n")[1:] // the first line has the goroutine's number
-	for i, l := range lines {
-		if strings.HasPrefix(l, "panic(") { // the frames before this line belong to the recovery
+	for i, line := range lines {
+		if strings.HasPrefix(line, "panic(") { // the frames before this line belong to the recovery
 			lines = lines[min(i+2, len(lines)):]
 			break
 		}
 	}
-	var out []string
-	for i := 0; i+1 < len(lines) && len(out) < maxStack; i += 2 {
+	var frames []string
+	// Each frame has two lines: the call, and its position in the source.
+	for i := 0; i+1 < len(lines) && len(frames) < maxStackLines; i += 2 {
 		if strings.Contains(lines[i], "farm/tasks.callHandler") {
 			break
 		}
-		at, _, _ := strings.Cut(strings.TrimSpace(lines[i+1]), " +0x")
-		out = append(out, text.Clip(lines[i], 512)+" "+text.Clip(at, 512))
+		position, _, _ := strings.Cut(strings.TrimSpace(lines[i+1]), " +0x")
+		frames = append(frames, text.Clip(lines[i], maxFrameText)+" "+text.Clip(position, maxFrameText))
 	}
-	return out
+	return frames
 }
 
 // report returns the report on the end of an attempt.
 func (o outcome) report(a *assignment) *api.Complete {
-	live := a.visible.live
+	live := a.public.live
 	live.mu.Lock()
 	out := &api.Outcome{Stdout: append([]byte(nil), live.output.Bytes()...), StdoutCut: live.truncated, StdoutBytes: live.printedBytes}
 	if end := bytes.LastIndexByte(out.Stdout, '\n'); live.truncated && end >= 0 {
 		out.Stdout = out.Stdout[:end+1] // keep only whole lines
 	}
 	live.mu.Unlock()
-	c := &api.Complete{Task: a.Task, Attempt: a.Number, Took: int64(a.elapsed()), Outcome: out}
+	report := &api.Complete{Task: a.Task, Attempt: a.Number, Took: int64(a.elapsed()), Outcome: out}
 	submits := live.takeSubmits()
 	switch {
 	case o.err == nil:
-		c.Ending, c.Submits = api.Ending_SUCCESS, submits
-		out.Value, out.Type = o.value, o.typ
-		if a.visible.Job != "" { // the task of a job counts its one input as done
-			c.Done = 1
-		}
-		if n := leaderstream.OutcomeSize(out); n > MaxResult {
+		out.Value, out.Type = o.value, o.resultType
+		if size := leaderstream.OutcomeSize(out); size > MaxResult {
+			message := fmt.Sprintf("the result and the output have %d bytes, the limit is %d", size, MaxResult)
 			out.Value, out.Type = nil, ""
-			o.err = fmt.Errorf("the result and the output have %d bytes, the limit is %d", n, MaxResult)
-			c.Ending, c.Cause, c.Done, c.Submits = api.Ending_PERMANENT, "limit: "+o.err.Error(), 0, nil
-			out.Error = &api.TaskError{Kind: "limit", Message: o.err.Error()}
+			out.Error = &api.TaskError{Kind: "limit", Message: message}
+			report.Ending, report.Cause = api.Ending_PERMANENT, "limit: "+message
+			break
+		}
+		report.Ending, report.Submits = api.Ending_SUCCESS, submits
+		if a.public.Job != "" { // the task of a job counts its one input as done
+			report.Done = 1
 		}
 	case o.snoozed() != nil && !errors.Is(a.cause, ErrCancelled):
-		o.snoozed().fill(c)
+		o.snoozed().fill(report)
 	default:
-		e := o.failure(a)
-		out.Error = e
-		c.Ending, c.Cause = o.ending(a), text.Clip(e.Kind+": "+e.Message, maxCause)
+		failure := o.failure(a)
+		out.Error = failure
+		report.Ending, report.Cause = o.ending(a), text.Clip(failure.Kind+": "+failure.Message, maxCause)
 	}
 	// A handler that has not returned may still use its transaction.
-	if o.waited == 0 {
-		live.addAccess(c)
+	if o.abandonedAfter == 0 {
+		live.addTxToReport(report)
 	}
-	return c
+	return report
 }
 
 // snoozed returns the error of Snooze or WaitForChange, or nil if the handler returned another one.
@@ -131,6 +138,7 @@ func (o outcome) snoozed() *snoozeError {
 	return s
 }
 
+// ending tells the farm whether a failed attempt was cancelled, is final, or may be retried.
 func (o outcome) ending(a *assignment) api.Ending {
 	var final *finalError
 	switch {
@@ -145,8 +153,8 @@ func (o outcome) ending(a *assignment) api.Ending {
 // failure returns the reason why the attempt failed.
 func (o outcome) failure(a *assignment) *api.TaskError {
 	kind, message := "error", o.err.Error()
-	var p *panicError
-	var lacking mapjob.InputError
+	var panicked *panicError
+	var inputErr mapjob.InputError
 	switch {
 	case errors.Is(a.cause, ErrCancelled):
 		kind, message = "cancelled", "cancelled"
@@ -154,17 +162,18 @@ func (o outcome) failure(a *assignment) *api.TaskError {
 		kind, message = "timeout", fmt.Sprintf("timed out after %v", a.elapsed().Round(time.Millisecond))
 	case errors.Is(a.cause, ErrStuck):
 		kind, message = "stuck", fmt.Sprintf("it gave no sign of life for %v", a.handler.maxSilence)
-	case errors.As(o.err, &p):
+	case errors.As(o.err, &panicked):
 		kind = "panic"
-	case errors.As(o.err, &lacking):
-		kind = lacking.Kind
+	case errors.As(o.err, &inputErr):
+		kind = inputErr.Kind
 	case errors.Is(o.err, ErrInvalid):
 		kind = "invalid"
 	}
+	repeatsCause := errors.Is(o.err, a.cause) || errors.Is(o.err, context.Canceled) || errors.Is(o.err, context.DeadlineExceeded)
 	switch {
-	case o.waited > 0:
-		message += fmt.Sprintf("; the handler did not return within %v", o.waited)
-	case a.cause != nil && !errors.Is(o.err, a.cause) && !errors.Is(o.err, context.Canceled) && !errors.Is(o.err, context.DeadlineExceeded):
+	case o.abandonedAfter > 0:
+		message += fmt.Sprintf("; the handler did not return within %v", o.abandonedAfter)
+	case a.cause != nil && !repeatsCause:
 		// The handler's error adds something to the cause with which its context has ended.
 		message += ": " + o.err.Error()
 	}

@@ -78,35 +78,35 @@ type WaitingGroup struct {
 // Overview returns the activity of each queue, the causes of failures and the reasons for waiting.
 // It is cheap enough for a call every second.
 func (c *Client) Overview(ctx context.Context) (*Overview, error) {
-	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_GetOverview{GetOverview: &api.GetOverview{}}}, false)
+	r, err := c.do(ctx, &api.Call{Op: &api.Call_GetOverview{GetOverview: &api.GetOverview{}}})
 	if err != nil {
 		return nil, fmt.Errorf("overview: %w", err)
 	}
-	v := r.GetOverview()
-	count := func(s State) uint64 { return v.GetTasks()[string(s)] }
-	o := &Overview{Time: unixTime(v.GetTime()), Start: unixTime(v.GetStart()), Interval: time.Duration(v.GetInterval()), Indexing: v.GetIndexing(),
-		Tasks:         TaskCounts{count(Queued), count(Running), count(Succeeded), count(Failed), count(Cancelled)},
-		OtherFailures: int(count(Failed)), OtherWaiting: int(count(Queued))}
-	for _, q := range v.GetQueues() {
-		o.Queues = append(o.Queues, QueueActivity{Name: q.Name, Paused: q.Paused, Queued: int(q.Queued), Running: int(q.Running), Parked: int(q.Parked),
+	answer := r.GetOverview()
+	count := func(s State) uint64 { return answer.GetTasks()[string(s)] }
+	overview := &Overview{Time: unixTime(answer.GetTime()), Start: unixTime(answer.GetStart()), Interval: time.Duration(answer.GetInterval()), Indexing: answer.GetIndexing(),
+		Tasks:         TaskCounts{Queued: count(Queued), Running: count(Running), Succeeded: count(Succeeded), Failed: count(Failed), Cancelled: count(Cancelled)},
+		OtherFailures: int(count(Failed)), OtherWaiting: int(count(Queued))} // the loops below subtract the groups
+	for _, q := range answer.GetQueues() {
+		overview.Queues = append(overview.Queues, QueueActivity{Name: q.Name, Paused: q.Paused, Queued: int(q.Queued), Running: int(q.Running), Parked: int(q.Parked),
 			Sleeping: int(q.Sleeping), OldestDue: unixTime(q.OldestDue), OldestDueTask: q.OldestDueTask,
 			Oldest: unixTime(q.Oldest), OldestTask: q.OldestTask, Succeeded: newSeries(q.Succeeded), Failed: newSeries(q.Failed), Retried: newSeries(q.Retried)})
 	}
-	for _, g := range v.GetFailures() {
-		o.Failures = append(o.Failures, FailureGroup{Cause: g.Cause, Count: int(g.Count), Task: g.Task, Newest: unixTime(g.Newest), Message: g.Message, Method: g.Method})
-		o.OtherFailures -= int(g.Count)
+	for _, group := range answer.GetFailures() {
+		overview.Failures = append(overview.Failures, FailureGroup{Cause: group.Cause, Count: int(group.Count), Task: group.Task, Newest: unixTime(group.Newest), Message: group.Message, Method: group.Method})
+		overview.OtherFailures -= int(group.Count)
 	}
-	o.FailedJob, o.Answers = v.GetFailedJob(), int(v.GetAnswers())
-	o.RetryingTasks, o.Skipped = int(v.GetRetryingTasks()), int(count("skipped"))
-	for _, g := range v.GetRetrying() {
-		o.Retrying = append(o.Retrying, FailureGroup{Cause: g.Cause, Count: int(g.Count), Task: g.Task, Message: g.Message, Method: g.Method})
+	overview.FailedJob, overview.Answers = answer.GetFailedJob(), int(answer.GetAnswers())
+	overview.RetryingTasks, overview.Skipped = int(answer.GetRetryingTasks()), int(count("skipped"))
+	for _, group := range answer.GetRetrying() {
+		overview.Retrying = append(overview.Retrying, FailureGroup{Cause: group.Cause, Count: int(group.Count), Task: group.Task, Message: group.Message, Method: group.Method})
 	}
-	for _, g := range v.GetWaiting() {
-		o.Waiting = append(o.Waiting, WaitingGroup{Reason: g.Reason, Queue: g.Queue, Count: int(g.Count), Task: g.Task, Oldest: unixTime(g.Oldest),
-			Stuck: g.Stuck, Cause: g.Cause})
-		o.OtherWaiting -= int(g.Count)
+	for _, group := range answer.GetWaiting() {
+		overview.Waiting = append(overview.Waiting, WaitingGroup{Reason: group.Reason, Queue: group.Queue, Count: int(group.Count), Task: group.Task, Oldest: unixTime(group.Oldest),
+			Stuck: group.Stuck, Cause: group.Cause})
+		overview.OtherWaiting -= int(group.Count)
 	}
-	return o, nil
+	return overview, nil
 }
 
 func newSeries(counts []uint32) []int {

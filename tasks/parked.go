@@ -33,7 +33,7 @@ import (
 // if farm no longer keeps something that the task needs.
 func (c *Client) Retry(ctx context.Context, id string) (*Info, error) {
 	before := c.taskForWarning(ctx, id)
-	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_RetryTask{RetryTask: &api.RetryTask{Id: id, Request: NewID()}}}, false)
+	r, err := c.do(ctx, &api.Call{Op: &api.Call_RetryTask{RetryTask: &api.RetryTask{Id: id, Request: NewID()}}})
 	if err != nil {
 		return nil, fmt.Errorf("retry %s: %w", id, err)
 	}
@@ -50,7 +50,7 @@ func (c *Client) Retry(ctx context.Context, id string) (*Info, error) {
 // the lists and the problems, but keeps its ID until its job is removed, or until it expires.
 func (c *Client) Drop(ctx context.Context, id string) error {
 	before := c.taskForWarning(ctx, id)
-	if _, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_DropTask{DropTask: &api.DropTask{Id: id}}}, false); err != nil {
+	if _, err := c.do(ctx, &api.Call{Op: &api.Call_DropTask{DropTask: &api.DropTask{Id: id}}}); err != nil {
 		return fmt.Errorf("remove %s: %w", id, err)
 	}
 	c.warnAboutRemoved(ctx, before)
@@ -89,7 +89,7 @@ func (c *Client) DropAll(ctx context.Context, f Filter) iter.Seq2[string, error]
 // the running ones last, so that no queued task starts in place of a cancelled one.
 func (c *Client) CancelAll(ctx context.Context, f Filter) iter.Seq2[string, error] {
 	return func(yield func(string, error) bool) {
-		ids, sources, err := c.unfinished(ctx, f)
+		ids, sources, err := c.listUnfinished(ctx, f)
 		if err != nil {
 			yield("", err)
 			return
@@ -105,12 +105,12 @@ func (c *Client) CancelAll(ctx context.Context, f Filter) iter.Seq2[string, erro
 	}
 }
 
-// unfinished returns the IDs and sources of the unfinished tasks that match a filter. It lists
+// listUnfinished returns the IDs and sources of the unfinished tasks that match a filter. It lists
 // queued tasks before running ones, so it also finds tasks that start meanwhile.
-func (c *Client) unfinished(ctx context.Context, f Filter) (ids []string, sources map[string]source.Source, err error) {
+func (c *Client) listUnfinished(ctx context.Context, f Filter) (ids []string, sources map[string]source.Source, err error) {
 	states := []State{Queued, Running}
 	switch f.State {
-	case "":
+	case "": // both states
 	case Queued, Running, Retrying:
 		states = []State{f.State}
 	default:
@@ -118,9 +118,10 @@ func (c *Client) unfinished(ctx context.Context, f Filter) (ids []string, source
 	}
 	sources = map[string]source.Source{}
 	f.Limit = 0
-	for _, f.State = range states {
+	for _, state := range states {
+		f.State = state
 		before := len(ids)
-		err := c.list(ctx, f, true, func(t *api.Task) bool {
+		err := c.list(ctx, f, true /* brief */, func(t *api.Task) bool {
 			if _, seen := sources[t.GetId()]; !seen {
 				sources[t.GetId()] = source.Named(t.GetSource())
 				ids = append(ids, t.GetId())
@@ -130,7 +131,7 @@ func (c *Client) unfinished(ctx context.Context, f Filter) (ids []string, source
 		if err != nil {
 			return nil, nil, err
 		}
-		slices.Reverse(ids[before:])
+		slices.Reverse(ids[before:]) // the newest first
 	}
 	return ids, sources, nil
 }
@@ -138,12 +139,14 @@ func (c *Client) unfinished(ctx context.Context, f Filter) (ids []string, source
 // dropParked removes all parked tasks that match a filter.
 func (c *Client) dropParked(ctx context.Context, f Filter) iter.Seq2[string, error] {
 	return func(yield func(string, error) bool) {
-		list, err := c.parked(ctx, f)
+		list, err := c.listParked(ctx, f)
 		if err != nil {
 			yield("", err)
 			return
 		}
-		sources, isReply, replies := map[string]source.Source{}, map[string]bool{}, 0
+		sources := map[string]source.Source{}
+		isReply := map[string]bool{}
+		replies := 0
 		for _, t := range list {
 			sources[t.id] = t.source
 			// A final reply has ended with its object, which waits for nothing.
@@ -165,28 +168,29 @@ func (c *Client) dropParked(ctx context.Context, f Filter) iter.Seq2[string, err
 	}
 }
 
-// The first request of a change names firstChanged tasks, so that little is done if the caller
-// stops after the first one. Each further request names twice as many, up to maxChanged.
+// The first request of a change names firstChangeBatch tasks, so that little is done if the caller
+// stops after the first one. Each further request names twice as many, up to maxChangeBatch.
 const (
-	firstChanged = 4
-	maxChanged   = 1000
+	firstChangeBatch = 4
+	maxChangeBatch   = 1000
 )
 
 // changeTasks changes the tasks in the given order. It yields each ID, with an error if farm
 // refused that task, and any other error last.
 func (c *Client) changeTasks(ctx context.Context, change string, ids []string, yield func(string, error) bool) {
-	request, verb := NewID(), change
-	if change == "drop" || change == "purge" { // the names in the API
+	request := NewID() // makes the requests repeatable
+	verb := change
+	if change == "drop" || change == "purge" { // errors have one word for both
 		verb = "remove"
 	}
-	for n := firstChanged; len(ids) > 0; n = min(2*n, maxChanged) {
-		q := &api.ChangeTasks{Change: change, Ids: ids[:min(n, len(ids))], Request: request}
-		refused, err := c.changeBatch(ctx, q)
-		for i, why := range refused {
-			if why != nil {
-				why = fmt.Errorf("%s %s: %w", verb, ids[i], why)
+	for batchSize := firstChangeBatch; len(ids) > 0; batchSize = min(2*batchSize, maxChangeBatch) {
+		q := &api.ChangeTasks{Change: change, Ids: ids[:min(batchSize, len(ids))], Request: request}
+		refusals, err := c.changeBatch(ctx, q)
+		for i, refusal := range refusals {
+			if refusal != nil {
+				refusal = fmt.Errorf("%s %s: %w", verb, ids[i], refusal)
 			}
-			if !yield(ids[i], why) {
+			if !yield(ids[i], refusal) {
 				return
 			}
 		}
@@ -201,41 +205,42 @@ func (c *Client) changeTasks(ctx context.Context, change string, ids []string, y
 // changeBatch makes one request. For each task that the farm has processed, it returns the reason
 // of the refusal, or nil.
 func (c *Client) changeBatch(ctx context.Context, q *api.ChangeTasks) (refused []error, err error) {
-	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ChangeTasks{ChangeTasks: q}}, false)
+	r, err := c.do(ctx, &api.Call{Op: &api.Call_ChangeTasks{ChangeTasks: q}})
 	if err != nil {
 		return nil, err
 	}
 	refused = make([]error, len(q.Ids))
-	for _, x := range r.GetRefusals().GetRefusals() {
-		refused[x.Index] = conn.ReplyError(x.Error)
+	for _, refusal := range r.GetRefusals().GetRefusals() {
+		refused[refusal.Index] = conn.ReplyError(refusal.Error)
 	}
 	return refused, nil
 }
 
 // parkedTask has the properties of a parked task that decide whether and when it is changed.
 type parkedTask struct {
-	id           string
-	submitted    int64
-	finished     int64
-	order        uint64
-	after        []string
-	heard, final bool // its client may know of the failure; the farm lets nobody retry it
-	keepsStart   bool // its start time has not come, and a retry waits for it
-	cautions     []string
-	unique       string
-	keyIsUnused  bool // no task with its unique key has succeeded since
-	hasRun       bool
-	source       source.Source
+	id          string
+	submitted   int64
+	finished    int64
+	order       uint64
+	after       []string
+	heard       bool // its client may know of the failure
+	final       bool // the farm lets nobody retry it
+	keepsStart  bool // its start time has not come, and a retry waits for it
+	cautions    []string
+	unique      string
+	keyIsUnused bool // no task with its unique key has succeeded since
+	hasRun      bool
+	source      source.Source
 }
 
-// parked returns the parked tasks that match a filter, the oldest first.
-func (c *Client) parked(ctx context.Context, f Filter) ([]parkedTask, error) {
+// listParked returns the parked tasks that match a filter, the oldest first.
+func (c *Client) listParked(ctx context.Context, f Filter) ([]parkedTask, error) {
 	f.State, f.Limit = cmp.Or(f.State, Failed), 0
 	if f.State != Failed && f.State != Cancelled && !f.State.isPartOfFailed() {
 		return nil, fmt.Errorf("%w: only failed and cancelled tasks are parked, not %s ones", ErrInvalid, f.State)
 	}
 	var list []parkedTask
-	err := c.list(ctx, f, true, func(t *api.Task) bool {
+	err := c.list(ctx, f, true /* brief */, func(t *api.Task) bool {
 		from := source.Named(t.GetSource())
 		list = append(list, parkedTask{id: t.GetId(), finished: t.GetFinished(), order: t.GetOrder(), after: t.GetAfter(),
 			heard: t.GetHeard(), final: t.GetFinalAnswer(), source: from, keepsStart: isEarly(t) && from.KeepsStart(),
@@ -254,7 +259,7 @@ func dependenciesFirst(list []parkedTask) (ids []string) {
 		return cmp.Or(cmp.Compare(a.finished, b.finished), cmp.Compare(a.order, b.order))
 	})
 	sortMessages(list)
-	pending := map[string][]string{}
+	pending := map[string][]string{} // the dependencies of each task that ids still lacks
 	for _, t := range list {
 		if len(t.after) == 0 {
 			ids = append(ids, t.id)

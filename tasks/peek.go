@@ -17,17 +17,18 @@ import (
 // maxBytes also replaces the limit of Variable.Shown.
 func (n *Namespace) Peek(ctx context.Context, key string, maxBytes int) (v *Variable, err error) {
 	err = n.readVariable(ctx, key, func(r *api.Reply) error {
-		a := r.GetVariable()
-		unit, err := n.encodedValue(ctx, a)
+		stored := r.GetVariable()
+		unit, err := n.encodedValue(ctx, stored)
 		if err != nil {
 			return err
 		}
-		v = &Variable{Type: a.GetType(), Version: a.GetVersion(), Age: time.Duration(r.Age)}
-		v.JSON, _, err = variableJSON(unit, int(a.GetRoot()), valuejson.MarshalOptions{MaxBytes: maxBytes})
-		v.Shown = string(valuejson.Display(unit, int(a.GetRoot()), v.JSON, cmp.Or(maxBytes, valuejson.DefaultViewBytes)))
+		root := int(stored.GetRoot())
+		v = &Variable{Type: stored.GetType(), Version: stored.GetVersion(), Age: time.Duration(r.Age)}
+		v.JSON, _, err = variableJSON(unit, root, valuejson.MarshalOptions{MaxBytes: maxBytes})
+		v.Shown = string(valuejson.Display(unit, root, v.JSON, cmp.Or(maxBytes, valuejson.DefaultViewBytes)))
 		if err == nil {
 			// ForeignJSON warns if the JSON differs from what the methods of its types would write.
-			v.Warning = gotypes.ForeignJSON(unit, int(a.GetRoot()), marshalOptions(a).Methods)
+			v.Warning = gotypes.ForeignJSON(unit, root, marshalOptions(stored).Methods)
 		}
 		return valueError(err)
 	})
@@ -45,7 +46,7 @@ func (n *Namespace) Peek(ctx context.Context, key string, maxBytes int) (v *Vari
 //
 // It serves farm's own tools, and other programs do not need it.
 func (c *Client) PeekStatus(ctx context.Context, stale bool) (*Status, error) {
-	r, err := c.conn.Do(ctx, &api.Call{Stale: stale, Op: &api.Call_Status{Status: &api.GetStatus{Own: true}}}, false)
+	r, err := c.do(ctx, &api.Call{Stale: stale, Op: &api.Call_Status{Status: &api.GetStatus{Own: true}}})
 	if err != nil {
 		return nil, fmt.Errorf("status: %w", err)
 	}

@@ -31,7 +31,7 @@ const (
 
 // preparedItem is the item of a value in one form.
 type preparedItem struct {
-	made sync.Once
+	once sync.Once
 	err  error // of form.Form.Make
 	upload
 }
@@ -44,7 +44,7 @@ func (otherFormError) Error() string { return "the type of the variable has chan
 
 // doChange makes a call that changes the namespace. Its error can be otherFormError.
 func (n *Namespace) doChange(ctx context.Context, msg *api.Call) (*api.Reply, error) {
-	r, err := n.c.conn.Do(ctx, msg, true)
+	r, err := n.c.doLong(ctx, msg)
 	// An answer with a variable refuses the item, and has the present form.
 	if answer := r.GetVariable(); answer != nil {
 		return nil, otherFormError{answer.Unit}
@@ -54,86 +54,88 @@ func (n *Namespace) doChange(ctx context.Context, msg *api.Call) (*api.Reply, er
 
 // askForm returns the form of a variable for a value. q is the request of the set, without a value.
 // Below preparedLevel the form is nil.
-func (n *Namespace) askForm(ctx context.Context, x *sentValue, q *api.SetKey) (form.Form, error) {
+func (n *Namespace) askForm(ctx context.Context, sent *sentValue, q *api.SetKey) (form.Form, error) {
 	if level, err := n.c.conn.Level(ctx); err != nil || level < preparedLevel {
 		return nil, err
 	}
+	// A set whose Prepared has no item changes nothing, and its answer has the form.
 	ask := &api.SetKey{Id: NewID(), Namespace: q.Namespace, Key: q.Key, Strict: q.Strict, Example: q.Example,
-		Unit: q.Unit, Mode: q.Mode, Prepared: &api.PreparedItem{Types: x.types()}}
-	r, err := n.c.conn.Do(ctx, &api.Call{Op: &api.Call_Set{Set: ask}}, false)
+		Unit: q.Unit, Mode: q.Mode, Prepared: &api.PreparedItem{Types: sent.types()}}
+	r, err := n.c.do(ctx, &api.Call{Op: &api.Call_Set{Set: ask}})
 	return r.GetVariable().GetUnit(), err
 }
 
 // types returns what the leader needs of a value to find its form.
-func (x *sentValue) types() []byte {
-	if !x.unit || x.mode != gotypes.Exact {
+func (v *sentValue) types() []byte {
+	if !v.isUnit || v.mode != gotypes.Exact {
 		return nil
 	}
-	sample, _ := codec.Types(x.data) // this process has encoded it
+	sample, _ := codec.Types(v.data) // this process has encoded it
 	return sample
 }
 
-// convert returns the value's item in a form, in two parts.
-func (x *sentValue) convert(f form.Form) (beginning, rest []byte, err error) {
-	head := f.HeadFor(x.data) // not nil if the item is this head followed by the unchanged value
+// convert returns the value's item in a form. The item comes in two parts, so that a large value
+// needs no copy.
+func (v *sentValue) convert(f form.Form) (beginning, rest []byte, err error) {
+	head := f.HeadFor(v.data) // not nil if the item is this head followed by the unchanged value
 	switch {
-	case head == nil || x.mode != gotypes.Exact:
-		return f.Make(form.Source{Value: x.whole(), Unit: x.unit, Strict: x.strict, Mode: x.mode})
-	case x.elements != nil:
-		return append(head, x.data...), x.elements, nil
+	case head == nil || v.mode != gotypes.Exact:
+		return f.Make(form.Source{Value: v.bytes(), Unit: v.isUnit, Strict: v.strict, Mode: v.mode})
+	case v.elements != nil:
+		return append(head, v.data...), v.elements, nil
 	}
-	return head, x.data, nil
+	return head, v.data, nil
 }
 
 // itemFor returns the item that all sets with a form share. It may not be made yet.
-func (x *sentValue) itemFor(f form.Form) *preparedItem {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if x.prepared == nil {
-		x.prepared = map[string]*preparedItem{}
+func (v *sentValue) itemFor(f form.Form) *preparedItem {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.prepared == nil {
+		v.prepared = map[string]*preparedItem{}
 	}
-	if x.prepared[string(f)] == nil {
-		x.prepared[string(f)] = &preparedItem{}
+	if v.prepared[string(f)] == nil {
+		v.prepared[string(f)] = &preparedItem{}
 	}
-	return x.prepared[string(f)]
+	return v.prepared[string(f)]
 }
 
 // prepare returns the item of the value in a form.
-func (x *sentValue) prepare(f form.Form) (*preparedItem, error) {
-	p := x.itemFor(f)
-	p.made.Do(func() {
+func (v *sentValue) prepare(f form.Form) (*preparedItem, error) {
+	item := v.itemFor(f)
+	item.once.Do(func() {
 		var beginning, rest []byte
-		beginning, rest, p.err = x.convert(f)
-		if p.err == nil && len(beginning)+len(rest) > MaxItemBytes {
-			p.err = form.ErrNeedsLeader // the leader's refusal names the limit
+		beginning, rest, item.err = v.convert(f)
+		if item.err == nil && len(beginning)+len(rest) > MaxItemBytes {
+			item.err = form.ErrNeedsLeader // the leader's refusal names the limit
 		}
-		if types, _ := codec.Types(rest); x.elements == nil && len(types) > chunk.MinFirstBytes {
-			p.err = form.ErrNeedsLeader // the leader looks for the types in the first chunk
+		if types, _ := codec.Types(rest); v.elements == nil && len(types) > chunk.MinFirstBytes {
+			item.err = form.ErrNeedsLeader // the leader looks for the types in the first chunk
 		}
-		if p.err == nil {
-			p.setChunks(transfer.SplitWithHead(beginning, rest, chunk.Long))
+		if item.err == nil {
+			item.setChunks(transfer.SplitWithHead(beginning, rest, chunk.Long))
 		}
 	})
-	return p, p.err
+	return item, item.err
 }
 
 // setPrepared makes a set with an item that the client has made. It returns form.ErrNeedsLeader if
 // there is no such item, and has then changed nothing.
-func (n *Namespace) setPrepared(ctx context.Context, x *sentValue, q *api.SetKey) error {
-	f, err := n.askForm(ctx, x, q)
+func (n *Namespace) setPrepared(ctx context.Context, sent *sentValue, q *api.SetKey) error {
+	f, err := n.askForm(ctx, sent, q)
 	if err != nil {
 		return n.setError(q.Key, err)
 	}
 	for range maxForms {
-		p, err := x.prepare(f)
+		item, err := sent.prepare(f)
 		if err != nil {
 			break // the leader converts the value, or reports the error
 		}
-		if err := p.send(ctx, n.c); err != nil {
+		if err := item.send(ctx, n.c); err != nil {
 			return n.setError(q.Key, err)
 		}
 		request := proto.CloneOf(q)
-		request.Prepared = &api.PreparedItem{Types: x.types(), Form: f, Item: p.manifest}
+		request.Prepared = &api.PreparedItem{Types: sent.types(), Form: f, Item: item.manifest}
 		err = n.sendSet(ctx, request)
 		other, isOutdated := errors.AsType[otherFormError](err)
 		if !isOutdated {

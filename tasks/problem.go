@@ -24,7 +24,7 @@ func newProblems(s *api.Status) (out []Problem) {
 		found = problem.Find(problem.Facts{Status: s})
 	}
 	for _, p := range found {
-		out = append(out, Problem{p.Kind, p.Subject, p.Message, p.Remedy, p.Task, p.Error})
+		out = append(out, Problem{Kind: p.Kind, Subject: p.Subject, Message: p.Message, Remedy: p.Remedy, Task: p.Task, Error: p.Error})
 	}
 	return out
 }

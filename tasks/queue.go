@@ -28,7 +28,8 @@ type Unique struct {
 	For time.Duration
 }
 
-// with returns the unique key that results if Handler.With applies the option o to the default u.
+// with returns the unique key that results if Handler.With applies the option o to the default u. A
+// key without a time and a time without a key complete each other.
 func (u Unique) with(o Unique) Unique {
 	hasTime := o.While != "" || o.For != 0
 	switch {
@@ -84,18 +85,18 @@ func ParseRate(text string) (Rate, error) {
 	if per == "s" || per == "m" || per == "h" || per == "d" {
 		per = "1" + per
 	}
-	d, err2 := taskopts.ParseDuration(per)
-	if err != nil || err2 != nil || n < 1 || d <= 0 {
+	period, periodErr := taskopts.ParseDuration(per)
+	if err != nil || periodErr != nil || n < 1 || period <= 0 {
 		return Rate{}, fmt.Errorf("%w: %q is not a rate; use 10/s, 100/m, 5/h, 1000/d, 1/1m30s or none", ErrInvalid, text)
 	}
-	return Rate{Count: n, Per: d}, nil
+	return Rate{Count: n, Per: period}, nil
 }
 
 // maxQueueLimit is the highest concurrency, rate and burst. The client checks it too, because a
 // request has only 32 bits for these numbers.
 const maxQueueLimit = 1_000_000
 
-func (r *Rate) wire() *api.Rate {
+func (r *Rate) message() *api.Rate {
 	if r == nil {
 		return nil
 	}
@@ -147,7 +148,7 @@ type QueueChange struct {
 
 // Queues returns the queues with unfinished tasks, parked tasks or settings, sorted by name.
 func (c *Client) Queues(ctx context.Context) ([]*Queue, error) {
-	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ListQueues{ListQueues: &api.ListQueues{}}}, false)
+	r, err := c.do(ctx, &api.Call{Op: &api.Call_ListQueues{ListQueues: &api.ListQueues{}}})
 	if err != nil {
 		return nil, fmt.Errorf("list queues: %w", err)
 	}
@@ -168,18 +169,17 @@ func (c *Client) Queue(ctx context.Context, name string) (*Queue, error) {
 //
 //	c.SetQueue(ctx, "mail", tasks.QueueChange{Concurrency: new(4)})
 func (c *Client) SetQueue(ctx context.Context, name string, change QueueChange) (*Queue, error) {
-	q := &api.SetQueue{Name: name, Paused: change.Paused, Rate: change.Rate.wire(), KeyRate: change.KeyRate.wire()}
-	for _, x := range []struct {
-		from *int
-		to   **uint32
-	}{{change.Concurrency, &q.Concurrency}, {change.KeyConcurrency, &q.KeyConcurrency}} {
-		if x.from == nil {
-			continue
+	q := &api.SetQueue{Name: name, Paused: change.Paused, Rate: change.Rate.message(), KeyRate: change.KeyRate.message()}
+	for _, n := range []*int{change.Concurrency, change.KeyConcurrency} {
+		if n != nil && (*n < 0 || *n > maxQueueLimit) {
+			return nil, fmt.Errorf("set queue %s: %w: the concurrency is %d: use 0 to %d", name, ErrInvalid, *n, maxQueueLimit)
 		}
-		if *x.from < 0 || *x.from > maxQueueLimit {
-			return nil, fmt.Errorf("set queue %s: %w: the concurrency is %d: use 0 to %d", name, ErrInvalid, *x.from, maxQueueLimit)
-		}
-		*x.to = new(uint32(*x.from))
+	}
+	if change.Concurrency != nil {
+		q.Concurrency = new(uint32(*change.Concurrency))
+	}
+	if change.KeyConcurrency != nil {
+		q.KeyConcurrency = new(uint32(*change.KeyConcurrency))
 	}
 	for _, r := range []*Rate{change.Rate, change.KeyRate} {
 		if r != nil && (min(r.Count, r.Burst) < 0 || max(r.Count, r.Burst) > maxQueueLimit) {
@@ -202,8 +202,9 @@ func (c *Client) ResumeQueue(ctx context.Context, name string) error {
 	return err
 }
 
+// queue makes a call whose answer is one queue. Its errors begin with the given text.
 func (c *Client) queue(ctx context.Context, what string, msg *api.Call) (*Queue, error) {
-	r, err := c.conn.Do(ctx, msg, false)
+	r, err := c.do(ctx, msg)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", what, err)
 	}

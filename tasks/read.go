@@ -43,7 +43,7 @@ func (c *Client) ReadObject(ctx context.Context, t Task) (*Info, error) {
 	timeout := min(cmp.Or(max(t.Timeout, 0), taskopts.ReadTimeout), taskopts.MaxReadTimeout)
 	ctx, cancel := context.WithTimeout(ctx, timeout+readGrace)
 	defer cancel()
-	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ReadObject{ReadObject: q}}, true)
+	r, err := c.doLong(ctx, &api.Call{Op: &api.Call_ReadObject{ReadObject: q}})
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", t.Namespace, err)
 	}

@@ -16,7 +16,7 @@ import (
 //
 // It serves farm's own tools, and other programs do not need it.
 func (c *Client) Receipt(ctx context.Context, key, note string) (string, error) {
-	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_KeepReceipt{KeepReceipt: &api.Receipt{Key: key, Note: note}}}, false)
+	r, err := c.do(ctx, &api.Call{Op: &api.Call_KeepReceipt{KeepReceipt: &api.Receipt{Key: key, Note: note}}})
 	if err != nil {
 		return "", fmt.Errorf("receipt: %w", err)
 	}

@@ -13,7 +13,8 @@ import (
 	"farm/internal/work/warning"
 )
 
-// This file has the remarks that follow the removal of tasks and namespaces.
+// This file removes selections of tasks, and warns about what the removal of tasks or namespaces
+// leaves behind.
 
 // removeSelected removes tasks like changeTasks, and counts the removed ones by source. change is
 // "drop" or "purge".
@@ -34,7 +35,7 @@ func (c *Client) removeSucceeded(ctx context.Context, change string, f Filter, w
 	var ids []string
 	sources := map[string]source.Source{}
 	f.Limit = 0
-	err := c.list(ctx, f, true, func(t *api.Task) bool {
+	err := c.list(ctx, f, true /* brief */, func(t *api.Task) bool {
 		if wanted(t) {
 			ids = append(ids, t.Id)
 			sources[t.Id] = source.Named(t.GetSource())
@@ -104,7 +105,7 @@ func (c *Client) listFailedMessages(ctx context.Context, namespaces []string, fn
 	for part := range slices.Chunk(namespaces, group.MaxNames) {
 		for _, from := range messageSources {
 			f := Filter{Namespace: strings.Join(part, ","), State: Failed, Source: from.String(), Limit: maxPage}
-			if err := c.listIndexed(ctx, f, true, fn); err != nil {
+			if err := c.listIndexed(ctx, f, true /* brief */, fn); err != nil {
 				return err
 			}
 		}
@@ -112,7 +113,7 @@ func (c *Client) listFailedMessages(ctx context.Context, namespaces []string, fn
 	return nil
 }
 
-// newestFirst returns the ID of each finished task once.
+// newestFirst returns the IDs of finished tasks without duplicates, the newest first.
 func newestFirst(list []*api.Task) (ids []string) {
 	slices.SortFunc(list, func(a, b *api.Task) int { return cmp.Or(cmp.Compare(b.Finished, a.Finished), cmp.Compare(b.Id, a.Id)) })
 	for _, t := range list {

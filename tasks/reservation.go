@@ -56,17 +56,19 @@ func (c *Client) hold(ctx context.Context, request *api.Commit, limit time.Durat
 		return nil, nil //nolint:nilnil // a nil reservation is valid
 	}
 	r.holding, r.stop = context.WithTimeout(ctx, limit)
-	go r.keep()
+	go r.keepAlive()
 	return r, nil
 }
 
+// renew sends the request, and returns the state of its task. Running means that the client holds
+// the namespaces.
 func (r *reservation) renew(ctx context.Context) (State, error) {
-	reply, err := r.c.conn.Do(ctx, &api.Call{Op: &api.Call_Commit{Commit: r.request}}, true)
+	reply, err := r.c.doLong(ctx, &api.Call{Op: &api.Call_Commit{Commit: r.request}})
 	return State(reply.GetTask().GetState()), err
 }
 
-// keep renews the reservation until the client gives it up.
-func (r *reservation) keep() {
+// keepAlive renews the reservation until the client gives it up.
+func (r *reservation) keepAlive() {
 	defer close(r.ended)
 	tick := time.NewTicker(renewEvery)
 	defer tick.Stop()
@@ -86,7 +88,7 @@ func (r *reservation) keep() {
 func (r *reservation) cancel(ctx context.Context) {
 	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), renewEvery)
 	defer stop()
-	_, _ = r.c.conn.Do(ctx, &api.Call{Op: &api.Call_Cancel{Cancel: &api.Cancel{Id: r.request.Id}}}, false)
+	_, _ = r.c.do(ctx, &api.Call{Op: &api.Call_Cancel{Cancel: &api.Cancel{Id: r.request.Id}}})
 }
 
 // commitID returns the ID for the commit: that of the reservation while it holds, and otherwise a

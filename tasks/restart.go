@@ -17,11 +17,11 @@ import (
 //
 // It serves farm's own tools, and other programs do not need it.
 func (n *Namespace) HasRun(ctx context.Context, id string) (bool, error) {
-	r, err := n.c.conn.Do(ctx, &api.Call{Op: &api.Call_GetHistory{GetHistory: &api.GetHistory{Namespace: n.name, Receipt: id}}}, false)
+	r, err := n.c.do(ctx, &api.Call{Op: &api.Call_GetHistory{GetHistory: &api.GetHistory{Namespace: n.name, Receipt: id}}})
 	switch {
 	case errors.Is(err, ErrNotFound):
 		return false, nil
-	case err != nil, r.GetHistory().GetKeepsReceipts(): // KeepsReceipts: the farm's answer is final
+	case err != nil, r.GetHistory().GetKeepsReceipts(): // the answer of a farm with receipts is final
 		return r.GetHistory().GetRanAt() != 0, err
 	}
 	// A farm without receipts knows only the tasks that it still keeps.
@@ -33,37 +33,4 @@ func (n *Namespace) HasRun(ctx context.Context, id string) (bool, error) {
 // *TaskError, because the task has succeeded, and nobody should repeat it under another ID.
 func (i *Info) goneError(part string) error {
 	return fmt.Errorf("%w: task %s has succeeded on %s, but farm no longer keeps %s", ErrNotFound, i.ID, warning.Date(i.RanAt), part)
-}
-
-// confirmSkip corrects ranAt, now that the result of the task is known. ranAt stays above 0 only if
-// an earlier call has really run the task, so that this call has skipped it.
-func (p *stepPart) confirmSkip() {
-	switch i := p.info; {
-	case i == nil, i.State != Succeeded:
-		p.ranAt = 0
-	case !i.RanAt.IsZero(): // the result comes from a receipt
-		p.ranAt = i.RanAt.UnixNano()
-	case p.earlierOrder != 0 && i.Order != 0 && i.Order != p.earlierOrder:
-		// A removal has freed the ID, and the task has run anew.
-		p.ranAt = 0
-	}
-}
-
-// noticesOfSkip returns the line that names the namespaces in which a step was skipped, or nil.
-func (s *step) noticesOfSkip() []string {
-	var skipped []string
-	var first int64
-	for _, p := range s.parts {
-		if p.ranAt == 0 {
-			continue
-		}
-		skipped = append(skipped, p.namespace)
-		if first == 0 || p.ranAt < first {
-			first = p.ranAt
-		}
-	}
-	if len(skipped) == 0 || s.options.Resume != nil {
-		return nil
-	}
-	return []string{warning.SkippedStep(s.task.ID, skipped, unixTime(first))}
 }

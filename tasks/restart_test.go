@@ -13,7 +13,7 @@ func TestSkippedSetIsNoWarning(t *testing.T) {
 	var logged strings.Builder
 	defer log.SetOutput(log.Writer())
 	log.SetOutput(&logged)
-	ctx, tell := gatherSets(t.Context(), "setup", "rate")
+	ctx, tell := collectNamedSets(t.Context(), "setup", "rate")
 	warning.NamedSetsOf(ctx).Skip("a", time.Now())
 	tell()
 	if !strings.Contains(logged.String(), "INFO farm: the ID setup has already set rate in a") {

@@ -65,19 +65,19 @@ type resultCursor struct {
 }
 
 // String returns the cursor as FIRST.SKIP, followed by the gaps if there are any.
-func (x resultCursor) String() string {
-	if x.gaps.Inputs == 0 {
-		return fmt.Sprintf("%d.%d", x.first, x.skip)
+func (c resultCursor) String() string {
+	if c.gaps.Inputs == 0 {
+		return fmt.Sprintf("%d.%d", c.first, c.skip)
 	}
-	return fmt.Sprintf("%d.%d.%d.%d", x.first, x.skip, x.gaps.First, x.gaps.Inputs)
+	return fmt.Sprintf("%d.%d.%d.%d", c.first, c.skip, c.gaps.First, c.gaps.Inputs)
 }
 
-func parseResultCursor(text string) (x resultCursor, err error) {
-	numbers, _ := fmt.Sscanf(text, "%d.%d.%d.%d", &x.first, &x.skip, &x.gaps.First, &x.gaps.Inputs)
-	if text != "" && (numbers < 2 || x.skip < 0) {
-		return x, fmt.Errorf("%w: %q is not the cursor of a page", ErrInvalid, text)
+func parseResultCursor(text string) (cursor resultCursor, err error) {
+	numbers, _ := fmt.Sscanf(text, "%d.%d.%d.%d", &cursor.first, &cursor.skip, &cursor.gaps.First, &cursor.gaps.Inputs)
+	if text != "" && (numbers < 2 || cursor.skip < 0) {
+		return cursor, fmt.Errorf("%w: %q is not the cursor of a page", ErrInvalid, text)
 	}
-	return x, nil
+	return cursor, nil
 }
 
 // JobResultPage returns up to limit inputs of a map with their results; 0 means 100, at most 1000.
@@ -109,31 +109,34 @@ func (c *Client) resultPage(ctx context.Context, job *Job, cursor string, limit 
 	if err != nil {
 		return nil, err
 	}
-	page, size := &ResultPage{Incomplete: job.Incomplete}, 0
-	for _, t := range list.GetTasks() {
+	page := &ResultPage{Incomplete: job.Incomplete}
+	size := 0
+	for _, task := range list.GetTasks() {
 		if size >= maxResultPageBytes { // the next result can be large too
 			page.Next = at.String()
 			return page, nil
 		}
-		if err := memory.ReserveResult(ctx, t.GetLargeResult().GetSize()); err != nil {
+		if err := memory.ReserveResult(ctx, task.GetLargeResult().GetSize()); err != nil {
 			return nil, err
 		}
-		if err := c.farm.ReadResult(ctx, t); err != nil {
+		if err := c.farm.ReadResult(ctx, task); err != nil {
 			return nil, err
 		}
-		for k := at.skip; k < len(t.Inputs); k++ {
+		for index := at.skip; index < len(task.Inputs); index++ {
 			if len(page.Results) == limit || size >= maxResultPageBytes {
-				at.skip = k
+				at.skip = index
 				page.Next = at.String()
 				return page, nil
 			}
-			x := read.Result{Position: t.First + uint64(k), Input: t.Inputs[k]}
-			if err := x.Follow(ctx, read.Input{Task: t, Index: k, Of: len(t.Inputs), Retries: job.Retries}, c.farm.Task); err != nil {
+			result := read.Result{Position: task.First + uint64(index), Input: task.Inputs[index]}
+			// Follow fills in the outcome, for which it follows the retries of the input.
+			if err := result.Follow(ctx, read.Input{Task: task, Index: index, Of: len(task.Inputs), Retries: job.Retries}, c.farm.Task); err != nil {
 				return nil, err
 			}
-			page.Results, size = append(page.Results, newInputResult(&x, deliver.Files{})), size+len(x.Value)
+			page.Results = append(page.Results, newInputResult(&result, deliver.Files{}))
+			size += len(result.Value)
 		}
-		at.first, at.skip = t.First+uint64(len(t.Inputs)), 0
+		at.first, at.skip = task.First+uint64(len(task.Inputs)), 0
 	}
 	if list.GetNext() != "" || at.gaps.Inputs > 0 { // the next request reports the gaps
 		page.Next = at.String()
@@ -141,26 +144,27 @@ func (c *Client) resultPage(ctx context.Context, job *Job, cursor string, limit 
 	return page, nil
 }
 
-// tasksOfPage lists the tasks of a map from a cursor on. It moves the cursor behind a gap, and
-// returns the error for all gaps when no task is left.
+// tasksOfPage lists the tasks of a map from a cursor on. A gap is a range of inputs whose tasks are
+// missing. tasksOfPage moves the cursor past each gap, and returns the error for all gaps when no
+// task is left.
 func (c *Client) tasksOfPage(ctx context.Context, job string, at *resultCursor, limit int) (*api.TaskList, error) {
 	for {
 		q := &api.ListMapTasks{Job: job, First: at.first, Inputs: wireLimit(at.skip + limit)}
-		r, missing := c.conn.Do(ctx, &api.Call{Op: &api.Call_ListMapTasks{ListMapTasks: q}}, false)
-		if missing != nil && !errors.Is(missing, ErrNotFound) {
-			return nil, missing
+		r, listErr := c.do(ctx, &api.Call{Op: &api.Call_ListMapTasks{ListMapTasks: q}})
+		if listErr != nil && !errors.Is(listErr, ErrNotFound) {
+			return nil, listErr
 		}
 		if len(r.GetTasks().GetTasks()) > 0 {
 			return r.GetTasks(), nil
 		}
-		behind, err := c.farm.BehindGap(ctx, job, at.first)
+		afterGap, err := c.farm.BehindGap(ctx, job, at.first)
 		if err != nil {
 			return nil, err
 		}
-		if behind == 0 { // no task follows the gap
-			return r.GetTasks(), at.gaps.Report(missing)
+		if afterGap == 0 { // no task follows the gap
+			return r.GetTasks(), at.gaps.Report(listErr)
 		}
-		at.gaps.Add(at.first, behind)
-		at.first, at.skip = behind, 0
+		at.gaps.Add(at.first, afterGap)
+		at.first, at.skip = afterGap, 0
 	}
 }

@@ -49,50 +49,52 @@ type FileReceiver interface {
 // failure. An error concerns the whole job, and is the last element.
 func (c *Client) JobResultsWith(ctx context.Context, id string, o ResultOptions) iter.Seq2[InputResult, error] {
 	return func(yield func(InputResult, error) bool) {
-		if err := job.Results(ctx, c.farm, id, true, c.outputTo(o, yield)); err != nil {
-			yield(InputResult{}, fmt.Errorf("results of job %s: %w", id, exported(err)))
+		if err := job.Results(ctx, c.farm, id, true /* keepInputs */, c.outputTo(o, yield)); err != nil {
+			yield(InputResult{}, fmt.Errorf("results of job %s: %w", id, publicError(err)))
 		}
 	}
 }
 
 // Err returns the *InputError of an input that has ended without a Value, and nil for any other
 // one.
-func (x InputResult) Err() error {
-	if x.Error == nil {
+func (r InputResult) Err() error {
+	if r.Error == nil {
 		return nil
 	}
-	return &InputError{Task: x.Task, Position: x.Position, Input: x.Input, Err: x.Error}
+	return &InputError{Task: r.Task, Position: r.Position, Input: r.Input, Err: r.Error}
 }
 
 // valuesTo returns the output for a consumer of bare values.
 func valuesTo(yield func(json.RawMessage, error) bool) job.Output {
-	return job.Output{Yield: func(x *read.Result, _ deliver.Files) bool {
-		if x.Error == nil {
-			return yield(x.Value, nil)
+	return job.Output{Yield: func(result *read.Result, _ deliver.Files) bool {
+		if result.Error == nil {
+			return yield(result.Value, nil)
 		}
-		return yield(nil, newInputResult(x, deliver.Files{}).Err())
+		return yield(nil, newInputResult(result, deliver.Files{}).Err())
 	}}
 }
 
 // outputTo returns the output for a consumer with options.
 func (c *Client) outputTo(o ResultOptions, yield func(InputResult, error) bool) job.Output {
 	out := job.Output{Read: read.Options{Stderr: o.Stderr}, Deliver: deliver.Options{OutDir: o.OutDir, EachFile: eachFileTo(o.EachFile)}}
-	if files := out.Deliver.WantsFiles(); files || o.Joined {
-		out.Read.ListJoined, out.Read.AllJoined = c.joinedTasks, files
+	// Joined tasks can have created files, so they are read for those too.
+	if wantsFiles := out.Deliver.WantsFiles(); wantsFiles || o.Joined {
+		out.Read.ListJoined = c.joinedTasks
+		out.Read.AllJoined = wantsFiles
 	}
-	out.Yield = func(x *read.Result, files deliver.Files) bool {
-		onlyForFiles := x.Joined && !o.Joined
-		return onlyForFiles || yield(newInputResult(x, files), nil)
+	out.Yield = func(result *read.Result, files deliver.Files) bool {
+		onlyForFiles := result.Joined && !o.Joined
+		return onlyForFiles || yield(newInputResult(result, files), nil)
 	}
 	return out
 }
 
-func newInputResult(x *read.Result, files deliver.Files) InputResult {
-	r := InputResult{Position: x.Position, Task: x.Task, State: State(x.State), Input: x.Input, Value: x.Value, Error: newTaskError(x.Task, x.Error),
-		Stderr: x.Stderr, StderrCut: x.StderrCut, StderrEnd: x.StderrEnd, StderrInputs: x.StderrInputs,
-		CreatedBytes: int64(x.Created.GetSize()), Discarded: x.Discarded, Notice: x.Notice, FailedFiles: files.FailedFolder, Joined: x.Joined, exact: x.Exact}
+func newInputResult(result *read.Result, files deliver.Files) InputResult {
+	out := InputResult{Position: result.Position, Task: result.Task, State: State(result.State), Input: result.Input, Value: result.Value, Error: newTaskError(result.Task, result.Error),
+		Stderr: result.Stderr, StderrCut: result.StderrCut, StderrEnd: result.StderrEnd, StderrInputs: result.StderrInputs,
+		CreatedBytes: int64(result.Created.GetSize()), Discarded: result.Discarded, Notice: result.Notice, FailedFiles: files.FailedFolder, Joined: result.Joined, exact: result.Exact}
 	for _, conflict := range files.Conflicts {
-		r.Conflicts = append(r.Conflicts, FileConflict(conflict))
+		out.Conflicts = append(out.Conflicts, FileConflict(conflict))
 	}
-	return r
+	return out
 }

@@ -10,6 +10,9 @@ import (
 	"farm/internal/api"
 )
 
+// This file manages the goroutines on which a runner calls its handlers, and their deadlines. An
+// assignment is the runner's state of one attempt. "The lock" is always that of the runner's agent.
+
 // routineIdleTime is how long an idle goroutine is kept.
 const routineIdleTime = time.Second
 
@@ -25,52 +28,54 @@ type routine struct {
 	idleSince time.Time   // start of the idle time
 }
 
-// freeRoutine returns an idle goroutine, or a new one. The caller must hold the lock.
-func (r *runner) freeRoutine() *routine {
+// takeRoutine returns an idle goroutine, or a new one. The caller must hold the lock.
+func (r *runner) takeRoutine() *routine {
 	// This goroutine has just ended a handler, and is asking for work.
-	if e := r.returned; e != nil && e.attempt == nil {
-		return e
+	if rt := r.askingRoutine; rt != nil && rt.attempt == nil {
+		return rt
 	}
 	if n := len(r.idleRoutines); n > 0 {
-		e := r.idleRoutines[n-1]
+		rt := r.idleRoutines[n-1]
 		r.idleRoutines = r.idleRoutines[:n-1]
-		return e
+		return rt
 	}
-	e := &routine{next: make(chan *assignment, 1)}
-	r.routines = append(r.routines, e)
-	go r.execute(e, nil)
-	return e
+	rt := &routine{next: make(chan *assignment, 1)}
+	r.routines = append(r.routines, rt)
+	go r.execute(rt, nil)
+	return rt
 }
 
 // begin assigns a starting attempt to the goroutine. The caller must hold the lock.
-func (e *routine) begin(a *assignment, deadline time.Time) {
-	e.attempt = a
-	if e.timer != nil {
-		e.wakeAt(deadline)
+func (rt *routine) begin(a *assignment, deadline time.Time) {
+	rt.attempt = a
+	if rt.timer != nil {
+		rt.wakeAt(deadline)
 		return
 	}
 	r := a.runner
-	e.deadline = deadline
-	e.timer = time.AfterFunc(time.Until(deadline), func() {
+	rt.deadline = deadline
+	rt.timer = time.AfterFunc(time.Until(deadline), func() {
 		r.agent.Lock()
 		defer r.agent.Unlock()
-		r.checkDeadline(e)
+		r.checkDeadline(rt)
 	})
 }
 
 // wakeAt sets the deadline. The caller must hold the lock.
-func (e *routine) wakeAt(deadline time.Time) {
-	e.deadline = deadline
-	e.timer.Reset(time.Until(deadline))
+func (rt *routine) wakeAt(deadline time.Time) {
+	rt.deadline = deadline
+	rt.timer.Reset(time.Until(deadline))
 }
 
 // checkDeadline interrupts the current attempt if its time is over, and stops waiting for its
 // handler if the grace period after the interruption is over too. The timer may have fired for an
 // earlier deadline. The caller must hold the lock.
-func (r *runner) checkDeadline(e *routine) {
-	switch a := e.attempt; {
-	case a == nil || a.detached || time.Now().Before(e.deadline):
-		// Idle, already given up, or an outdated timer.
+func (r *runner) checkDeadline(rt *routine) {
+	a := rt.attempt
+	if a == nil || a.detached || time.Now().Before(rt.deadline) {
+		return // the goroutine is idle, the attempt is given up, or the timer is outdated
+	}
+	switch {
 	case a.cause != nil: // the grace period after an interruption is over
 		r.detach(a)
 	case a.expires: // the deadline of the task, and not the timeout of the attempt
@@ -82,45 +87,45 @@ func (r *runner) checkDeadline(e *routine) {
 
 // execute calls the handler of the given attempt, if any, and then of each further one. If a
 // handler ends the goroutine with runtime.Goexit, a new goroutine continues.
-func (r *runner) execute(e *routine, a *assignment) {
-	var out outcome
+func (r *runner) execute(rt *routine, a *assignment) {
+	var result outcome
 	defer func() {
 		if a != nil { // the handler has ended the goroutine
 			go func() {
-				r.lastFailure(a, out)
-				r.execute(e, r.handlerEnded(e, a, out))
+				r.runLastFailure(a, result)
+				r.execute(rt, r.handlerEnded(rt, a, result))
 			}()
 		}
 	}()
 	for {
 		if a == nil {
-			a = <-e.next
+			a = <-rt.next
 		}
 		if a == nil {
 			return // next is closed
 		}
-		out = outcome{}
-		callHandler(a, &out)
-		r.lastFailure(a, out)
-		a = r.handlerEnded(e, a, out)
+		result = outcome{}
+		callHandler(a, &result)
+		r.runLastFailure(a, result)
+		a = r.handlerEnded(rt, a, result)
 	}
 }
 
-// lastFailure calls the function from OnLastFailure if the attempt has failed and farm will
+// runLastFailure calls the function from OnLastFailure if the attempt has failed and farm will
 // not retry the task.
-func (r *runner) lastFailure(a *assignment, out outcome) {
+func (r *runner) runLastFailure(a *assignment, out outcome) {
 	fn := a.handler.lastFailure
-	if fn == nil || out.err == nil || a.lacksInput || !r.finalFailure(a, out) {
+	if fn == nil || out.err == nil || a.lacksInput || !r.settleFinalFailure(a, out) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(a.ctx), r.options.Grace)
 	defer cancel()
 	defer func() {
 		if p := recover(); p != nil {
-			r.warnings.Error("a function of OnLastFailure panicked", "task", a.Task, "handler", a.visible.Handler, "panic", p)
+			r.warnings.Error("a function of OnLastFailure panicked", "task", a.Task, "handler", a.public.Handler, "panic", p)
 		}
 	}()
-	a.visible.live.failing.Store(true) // from now on the attempt cannot submit or write
+	a.public.live.inLastFailure.Store(true) // from now on the attempt cannot submit or write
 	fn(ctx, a.input, out.err)
 }
 
@@ -130,32 +135,35 @@ type settledFailure struct {
 	cause error // assignment.cause at that time
 }
 
-// finalFailure reports whether the task fails for good with this outcome. If so, the outcome is
-// settled: no later conflict, drain or cancellation changes it.
-func (r *runner) finalFailure(a *assignment, out outcome) bool {
+// settleFinalFailure reports whether the task fails for good with this outcome. If so, the outcome
+// is settled: no later conflict, drain or cancellation changes it.
+func (r *runner) settleFinalFailure(a *assignment, out outcome) bool {
 	r.agent.Lock()
 	defer r.agent.Unlock()
+	isWithdrawn := a.State == attempts.Removed || errors.Is(a.cause, ErrCancelled) || errors.Is(a.cause, ErrDraining) || errors.Is(a.cause, ErrLost)
 	switch {
-	case a.State == attempts.Removed, errors.Is(a.cause, ErrCancelled), errors.Is(a.cause, ErrDraining), errors.Is(a.cause, ErrLost), out.snoozed() != nil:
+	case isWithdrawn || out.snoozed() != nil:
 		return false
 	case a.detached: // the worker has already reported a failure, after which a retry is possible
-		return a.visible.Last
-	case !a.visible.Last && out.ending(a) != api.Ending_PERMANENT, !a.visible.live.settleFailure():
-		// A retry follows, or an outdated read lets the handler run again.
+		return a.public.Last
+	case !a.public.Last && out.ending(a) != api.Ending_PERMANENT: // a retry follows
+		return false
+	}
+	if !a.public.live.settleFailure() { // an outdated read lets the handler run again
 		return false
 	}
 	a.final = &settledFailure{out, a.cause}
 	return true
 }
 
-// release makes a goroutine idle. The caller must hold the lock.
-func (r *runner) release(e *routine) {
+// makeIdle makes a goroutine idle. The caller must hold the lock.
+func (r *runner) makeIdle(rt *routine) {
 	if r.closed {
-		r.endRoutine(e)
+		r.endRoutine(rt)
 		return
 	}
-	e.idleSince = time.Now()
-	r.idleRoutines = append(r.idleRoutines, e)
+	rt.idleSince = time.Now()
+	r.idleRoutines = append(r.idleRoutines, rt)
 }
 
 // endIdleRoutines ends goroutines that have been idle for routineIdleTime. The one that became
@@ -179,8 +187,8 @@ func (r *runner) Run(ctx context.Context) {
 	r.agent.Lock()
 	defer r.agent.Unlock()
 	r.closed = true
-	for _, e := range r.idleRoutines {
-		r.endRoutine(e)
+	for _, rt := range r.idleRoutines {
+		r.endRoutine(rt)
 	}
 	r.idleRoutines = nil
 }
@@ -196,10 +204,10 @@ func (r *runner) logDrain() {
 }
 
 // endRoutine ends an idle goroutine. The caller must hold the lock.
-func (r *runner) endRoutine(e *routine) {
-	if e.timer != nil {
-		e.timer.Stop()
+func (r *runner) endRoutine(rt *routine) {
+	if rt.timer != nil {
+		rt.timer.Stop()
 	}
-	close(e.next)
-	r.routines = slices.DeleteFunc(r.routines, func(x *routine) bool { return x == e })
+	close(rt.next)
+	r.routines = slices.DeleteFunc(r.routines, func(other *routine) bool { return other == rt })
 }

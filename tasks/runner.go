@@ -42,10 +42,10 @@ type runner struct {
 	warnings    *slog.Logger    // like log, but never silent
 
 	// The agent's lock guards the fields below and everything to which they refer.
-	routines     []*routine // all goroutines for handlers, at most Slots
-	idleRoutines []*routine // idle ones among them; the last one works first
-	returned     *routine   // the one that is in handlerEnded, if any; it works before the idle ones
-	closed       bool       // goroutines end as soon as they are idle
+	routines      []*routine // all goroutines for handlers, at most Slots
+	idleRoutines  []*routine // idle ones among them; the last one works first
+	askingRoutine *routine   // the one that is in handlerEnded, if any; it works before the idle ones
+	closed        bool       // goroutines end as soon as they are idle
 }
 
 // assignment is an attempt for which a handler was called.
@@ -58,7 +58,7 @@ type assignment struct {
 	handler     *handler
 	input       json.RawMessage
 	lacksInput  bool            // the results of earlier jobs have not become its input, so the handler has not run
-	visible     *Attempt        // the attempt as the handler sees it
+	public      *Attempt        // the attempt as the handler sees it
 	interrupted time.Time       // when the worker ended the context; zero if it has not
 	seenIdle    bool            // a test has seen that the handler only waits, see mayCompute
 	expires     bool            // the deadline of the task comes before the timeout of the attempt
@@ -83,28 +83,32 @@ func (a *assignment) Discard() {
 
 // elapsed returns the time since the start of the attempt.
 func (a *assignment) elapsed() time.Duration {
-	return time.Since(a.Started) + time.Duration(a.visible.live.skipped.Load())
+	return time.Since(a.Started) + time.Duration(a.public.live.skipped.Load())
 }
 
 // silence returns the time since the handler's last sign of life.
 func (a *assignment) silence(now time.Time) time.Duration {
-	return time.Duration(now.UnixNano() - a.visible.live.lastBeat.Load())
+	return time.Duration(now.UnixNano() - a.public.live.lastBeat.Load())
 }
 
-// newRunner returns a runner with its agent, which is ready to run. link has the settings of the
+// newRunner returns a runner with its agent, which is ready to run. config has the settings of the
 // connection.
-func newRunner(base context.Context, m *Mux, o WorkerOptions, link agent.Config) *runner {
-	r := &runner{handlers: m.wrapped(), options: o, log: o.Logger.With("worker", o.Name), baseContext: base}
+func newRunner(base context.Context, m *Mux, o WorkerOptions, config agent.Config) *runner {
+	r := &runner{handlers: m.wrappedHandlers(), options: o, log: o.Logger.With("worker", o.Name), baseContext: base}
 	r.warnings = r.log
-	link.ID, link.Incarnation, link.Slots, link.Has, link.Log = o.Name, uint64(time.Now().UnixNano()), o.Slots, kinds.LabelCapabilities(o.Labels), r.log
-	link.AwayLeases, link.ReturnAfter, link.DrainTimeout = awayLeases, maxSlotWait, o.DrainTimeout
-	link.Patience, link.Offers = o.Patience, o.offer()
-	link.Grace = o.Grace + time.Second // detach ends each attempt after o.Grace
-	link.LogAbsence = true
+	config.ID = o.Name
+	config.Incarnation = uint64(time.Now().UnixNano())
+	config.Log = r.log
+	config.Slots, config.Offers = o.Slots, o.offer()
+	config.Patience, config.DrainTimeout = o.Patience, o.DrainTimeout
+	config.AwayLeases = awayLeases
+	config.ReturnAfter = maxSlotWait
+	config.Grace = o.Grace + time.Second // detach ends each attempt after o.Grace
+	config.LogAbsence = true
 	// The worker can fetch the results of earlier jobs in a pipeline.
-	link.Has = kinds.WithLevel(link.Has, kinds.ProductsLevel)
-	r.id = timeskip.ID{Name: link.ID, Incarnation: link.Incarnation}
-	r.agent = agent.New(link)
+	config.Has = kinds.WithLevel(kinds.LabelCapabilities(o.Labels), kinds.ProductsLevel)
+	r.id = timeskip.ID{Name: config.ID, Incarnation: config.Incarnation}
+	r.agent = agent.New(config)
 	r.agent.Add(r)
 	return r
 }
@@ -122,14 +126,14 @@ func (r *runner) Capabilities() (list []string) {
 
 // Prepare implements agent.Executor.
 func (r *runner) Prepare(a *attempts.Attempt) agent.Execution {
-	return &assignment{Attempt: a, runner: r, routine: r.freeRoutine()}
+	return &assignment{Attempt: a, runner: r, routine: r.takeRoutine()}
 }
 
 // Start implements agent.Execution. It passes the attempt to the goroutine that calls its handler.
 func (a *assignment) Start(*attempts.Attempt) {
 	r := a.runner
-	a.visible = newAttempt(a, r.client, r.agent)
-	a.handler = r.handlers[a.visible.Handler]
+	a.public = newAttempt(a, r.client, r.agent)
+	a.handler = r.handlers[a.public.Handler]
 	if a.handler == nil {
 		a.handler = unknownHandler
 	}
@@ -143,9 +147,9 @@ func (a *assignment) Start(*attempts.Attempt) {
 	if left := time.Duration(a.Assign.Left); left > 0 && a.Arrived.Add(left).Before(deadline) {
 		deadline, a.expires = a.Arrived.Add(left), true
 	}
-	a.ctx = &handlerContext{attempt: a.visible, deadline: deadline, parent: expiry{values: traceparent.Into(r.baseContext, a.Assign.Trace)}}
+	a.ctx = &handlerContext{attempt: a.public, deadline: deadline, parent: expiringParent{values: traceparent.Into(r.baseContext, a.Assign.Trace)}}
 	a.routine.begin(a, deadline)
-	if a.routine != r.returned { // otherwise handlerEnded returns the attempt to its goroutine
+	if a.routine != r.askingRoutine { // otherwise handlerEnded returns the attempt to its goroutine
 		a.routine.next <- a
 	}
 }
@@ -158,49 +162,50 @@ var unknownHandler = &handler{call: func(ctx context.Context, _ json.RawMessage)
 
 // interrupt ends the context of an attempt. If its handler does not return within Grace, the worker
 // stops waiting for it. Only the first call has an effect. The caller must hold the lock.
-func (r *runner) interrupt(a *assignment, why error) {
+func (r *runner) interrupt(a *assignment, cause error) {
 	if a.routine == nil || a.cause != nil {
 		return
 	}
-	a.cause, a.interrupted = why, time.Now()
+	a.cause, a.interrupted = cause, time.Now()
 	a.seenIdle = false
-	a.ctx.end(why)
+	a.ctx.end(cause)
 	a.routine.wakeAt(a.interrupted.Add(r.options.Grace))
 }
 
 // detach ends an attempt whose handler has not returned in time. The handler still occupies its
 // slot and its resources. The caller must hold the lock.
 func (r *runner) detach(a *assignment) {
-	// Retain keeps the attempt's resources booked.
-	a.detached, a.release = true, r.agent.Retain(a.Attempt)
-	r.log.Warn("a handler has not returned in time; it occupies its slot until it returns", "task", a.Task, "attempt", a.Number, "handler", a.visible.Handler, "cause", a.cause)
-	r.finish(a, outcome{err: a.cause, waited: r.options.Grace})
+	a.detached = true
+	a.release = r.agent.Retain(a.Attempt) // keeps the attempt's resources booked
+	r.log.Warn("a handler has not returned in time; it occupies its slot until it returns", "task", a.Task, "attempt", a.Number, "handler", a.public.Handler, "cause", a.cause)
+	r.finish(a, outcome{err: a.cause, abandonedAfter: r.options.Grace})
 	r.agent.Withhold(1) // one slot less for new attempts
 	r.agent.Dispatch()
 }
 
 // handlerEnded processes the outcome of a handler. It returns the next attempt for the goroutine,
 // or nil if the goroutine is idle.
-func (r *runner) handlerEnded(e *routine, a *assignment, out outcome) (next *assignment) {
+func (r *runner) handlerEnded(rt *routine, a *assignment, out outcome) (next *assignment) {
 	r.agent.Lock()
 	defer r.agent.Unlock()
 	a.ctx.end(context.Canceled)
-	e.attempt, a.routine, a.ctx, a.input = nil, nil, nil, nil
+	rt.attempt, a.routine = nil, nil
+	a.ctx, a.input = nil, nil // frees their memory
 	if a.detached {
 		r.log.Info("a late handler has returned; its slot is free", "task", a.Task, "attempt", a.Number)
 		a.release()
-		r.agent.Withhold(-1)
+		r.agent.Withhold(-1) // gives back the slot that detach has withheld
 	} else {
 		r.finish(a, out)
 	}
-	// If Dispatch starts another attempt, freeRoutine gives it to this goroutine.
-	r.returned = e
+	// If Dispatch starts another attempt, takeRoutine gives it to this goroutine.
+	r.askingRoutine = rt
 	r.agent.Dispatch()
-	r.returned = nil
-	if e.attempt == nil {
-		r.release(e)
+	r.askingRoutine = nil
+	if rt.attempt == nil {
+		r.makeIdle(rt)
 	}
-	return e.attempt
+	return rt.attempt
 }
 
 // finish reports the end of an attempt, or returns it to the farm. The caller must hold the lock.
@@ -225,12 +230,12 @@ func (r *runner) finish(a *assignment, out outcome) {
 func (r *runner) Tick(now time.Time) {
 	r.agent.Lock()
 	defer r.agent.Unlock()
-	for _, e := range r.routines {
-		a := e.attempt
+	for _, rt := range r.routines {
+		a := rt.attempt
 		if a == nil || a.State != attempts.Running {
 			continue
 		}
-		if p := a.visible.live.takeProgress(); p != nil {
+		if p := a.public.live.takeProgress(); p != nil {
 			r.agent.Progress(p)
 		}
 		r.checkSilence(a, now)
@@ -247,7 +252,7 @@ func (r *runner) checkSilence(a *assignment, now time.Time) {
 }
 
 // Interrupt implements agent.Interrupter. It ends the contexts of all handlers, except those for
-// which the farm still waits.
+// which the farm still waits. At the end of a drain there is no exception.
 func (r *runner) Interrupt(why agent.Reason) {
 	cause := ErrLost
 	if why == agent.DrainOver {
@@ -256,8 +261,12 @@ func (r *runner) Interrupt(why agent.Reason) {
 			r.warnings.Warn("this worker ends, and interrupts its running handlers", "running", running)
 		}
 	}
-	for _, e := range r.routines {
-		if a := e.attempt; a != nil && a.State == attempts.Running && (why == agent.DrainOver || !r.agent.Awaited(a.Attempt)) {
+	for _, rt := range r.routines {
+		a := rt.attempt
+		if a == nil || a.State != attempts.Running {
+			continue
+		}
+		if why == agent.DrainOver || !r.agent.Awaited(a.Attempt) {
 			r.interrupt(a, cause)
 		}
 	}

@@ -21,8 +21,8 @@ import (
 // stageInput describes the input of a handler, for the products of earlier jobs. The zero value
 // belongs to a handler that reads JSON itself, and gets the results as their jobs have stored them.
 type stageInput struct {
-	parameter    func() *records.Type
-	checkNumbers func(json.RawMessage) error
+	parameter    func() *records.Type        // returns the type of the input
+	checkNumbers func(json.RawMessage) error // refuses integers that this type would round
 }
 
 func stageInputOf[In any]() stageInput {
@@ -43,20 +43,21 @@ func (a *assignment) readProducts() error {
 	return err
 }
 
+// convertProducts fetches the products from the leader, and returns them as the handler's input.
 func (a *assignment) convertProducts() (json.RawMessage, error) {
-	list, err := a.runner.agent.ReadArguments(a.ctx, a.Attempt, agent.Wanted{Results: true})
+	products, err := a.runner.agent.ReadArguments(a.ctx, a.Attempt, agent.Wanted{Results: true})
 	if err != nil {
 		return nil, err
 	}
-	if e := list.Refused[0]; e != nil { // the task of a handler has one input
-		return nil, mapjob.InputError{TaskError: e}
+	if refusal := products.Refused[0]; refusal != nil { // the task of a handler has one input
+		return nil, mapjob.InputError{TaskError: refusal}
 	}
 	var parameter *records.Type
 	stage := a.handler.stage
 	if stage.parameter != nil {
 		parameter = stage.parameter()
 	}
-	input, err := stagearguments.NewConverter(&list.Stage, parameter, false).Convert(list.Inputs[0])
+	input, err := stagearguments.NewConverter(&products.Stage, parameter, false /* strict */).Convert(products.Inputs[0])
 	if err != nil { // the attempt can be retried, because a worker with a newer type may exist
 		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
@@ -69,7 +70,7 @@ func (a *assignment) convertProducts() (json.RawMessage, error) {
 // checkLongIntegers returns an error if an interface in In would round an integer of an input.
 func checkLongIntegers[In any](input json.RawMessage) error {
 	var shape jsonShape
-	shape.inspect(reflect.TypeFor[In](), true)
+	shape.inspect(reflect.TypeFor[In](), true /* addressable */)
 	if !shape.hasAny && shape.loss == nil {
 		return nil
 	}
@@ -94,14 +95,14 @@ func checkLongIntegers[In any](input json.RawMessage) error {
 // longIntegers returns the integers in JSON that have more digits than a float64 always keeps.
 func longIntegers(j []byte) map[json.Number]bool {
 	const exactDigits = 15
-	found := map[json.Number]bool{}
+	integers := map[json.Number]bool{}
 	for d := numberDecoder(j); ; {
 		token, err := d.Token()
 		if err != nil {
-			return found
+			return integers
 		}
 		if n, ok := token.(json.Number); ok && len(n) > exactDigits && !bytes.ContainsAny([]byte(n), ".eE") {
-			found[n] = true
+			integers[n] = true
 		}
 	}
 }

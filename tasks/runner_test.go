@@ -69,7 +69,7 @@ func serveStream(t testing.TB, mux *Mux, o WorkerOptions, s leaderstream.Stream,
 // runRunner runs a worker until stop is called or the test ends. stop waits for its end.
 func runRunner(t testing.TB, mux *Mux, o WorkerOptions, link agent.Config) (r *runner, stop func()) {
 	t.Helper()
-	if err := o.defaults(); err != nil {
+	if err := o.fillAndCheck(); err != nil {
 		t.Fatal(err)
 	}
 	r = newRunner(context.Background(), mux, o, link)

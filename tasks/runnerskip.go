@@ -11,13 +11,14 @@ import (
 // same process follow: they tell when its handlers have come to rest and when its next timeout is
 // due, and they move its deadlines by the skipped time.
 
-// IsQuiescent implements timeskip.Worker.
+// IsQuiescent implements timeskip.Worker. It reports whether all handlers only wait, and the worker
+// and the farm agree on the attempts and the slots.
 func (r *runner) IsQuiescent(farm timeskip.View) bool {
 	r.agent.Lock()
 	defer r.agent.Unlock()
 	running := 0
-	for _, e := range r.routines {
-		a := e.attempt
+	for _, rt := range r.routines {
+		a := rt.attempt
 		if a == nil {
 			continue
 		}
@@ -38,18 +39,19 @@ func (r *runner) IsQuiescent(farm timeskip.View) bool {
 	return running == len(farm.Attempts) && farm.Slots == r.options.Slots-r.agent.Stats().Withheld
 }
 
-// NextDue implements timeskip.Worker.
+// NextDue implements timeskip.Worker. It returns the time until the first handler reaches its
+// deadline or counts as stuck.
 func (r *runner) NextDue() (wait time.Duration, found bool) {
 	r.agent.Lock()
 	defer r.agent.Unlock()
 	now := time.Now()
-	for _, e := range r.routines {
-		a := e.attempt
+	for _, rt := range r.routines {
+		a := rt.attempt
 		if a == nil || a.detached || a.mayReturnSoon() {
 			continue
 		}
-		left := e.deadline.Sub(now)
-		if a.cause == nil && a.mustBeat(now) {
+		left := rt.deadline.Sub(now)
+		if a.cause == nil && a.hasFallenSilent(now) {
 			// +1: the silence must exceed the limit.
 			left = min(left, a.handler.maxSilence-a.silence(now)+1)
 		}
@@ -60,47 +62,48 @@ func (r *runner) NextDue() (wait time.Duration, found bool) {
 	return wait, found
 }
 
-// Skip implements timeskip.Worker.
+// Skip implements timeskip.Worker. It acts as if the given time had passed for the waiting
+// handlers.
 func (r *runner) Skip(d time.Duration) {
 	r.agent.Lock()
 	defer r.agent.Unlock()
 	now := time.Now()
-	for _, e := range r.routines {
-		a := e.attempt
+	for _, rt := range r.routines {
+		a := rt.attempt
 		if a == nil || a.detached || a.mayReturnSoon() {
 			continue
 		}
-		a.visible.live.skipped.Add(int64(d))
-		if a.mustBeat(now) {
-			a.visible.live.lastBeat.Add(-int64(d))
+		a.public.live.skipped.Add(int64(d))
+		if a.hasFallenSilent(now) {
+			a.public.live.lastBeat.Add(-int64(d))
 		}
-		e.wakeAt(e.deadline.Add(-d))
-		r.checkDeadline(e)
+		rt.wakeAt(rt.deadline.Add(-d))
+		r.checkDeadline(rt)
 		r.checkSilence(a, now)
 	}
 }
 
 // mayReturnSoon reports whether the handler has had less than timeskip.Wait of real time to return.
 // Skipped time does not count for such a handler.
-func (a *assignment) mayReturnSoon() bool { return a.isWithin(timeskip.Wait) }
+func (a *assignment) mayReturnSoon() bool { return a.changedWithin(timeskip.Wait) }
 
-// isWithin reports whether the handler has started, or its context has ended, less than d ago.
-func (a *assignment) isWithin(d time.Duration) bool {
+// changedWithin reports whether the handler has started, or its context has ended, less than d ago.
+func (a *assignment) changedWithin(d time.Duration) bool {
 	return time.Since(a.Started) < d || time.Since(a.interrupted) < d
 }
 
 // mayCompute reports whether the handler may be slow only because the process is busy. It reports
 // false once the process was seen idle, or after timeskip.BusyWait.
 func (a *assignment) mayCompute() bool {
-	if !a.seenIdle && a.isWithin(timeskip.BusyWait) {
+	if !a.seenIdle && a.changedWithin(timeskip.BusyWait) {
 		a.seenIdle = !timeskip.Busy()
 		return !a.seenIdle
 	}
 	return false
 }
 
-// mustBeat reports whether the handler has StuckAfter and has fallen silent. A handler that still
-// gives signs of life would also give them in the skipped time.
-func (a *assignment) mustBeat(now time.Time) bool {
+// hasFallenSilent reports whether the handler has StuckAfter and has fallen silent. A handler that
+// still gives signs of life would also give them in the skipped time.
+func (a *assignment) hasFallenSilent(now time.Time) bool {
 	return a.handler.maxSilence > 0 && a.silence(now) > timeskip.Wait/2
 }

@@ -60,6 +60,10 @@ type StoredValue struct {
 	Methods []string // methods with which the namespace's types write their JSON, such as "T.MarshalJSON"
 }
 
+// The moment of a scan is a log index, which its snapshot keeps. The node can hold that moment: it
+// then keeps the old values for as long as the scan renews the hold. A pass is one reading of all
+// rows.
+
 const (
 	// scanTries is the number of tries to read a view at one moment.
 	scanTries = 5
@@ -100,21 +104,20 @@ func (v *View) Scan(ctx context.Context, o ScanOptions, read func(*Scan) error) 
 	for try := 1; ; try++ {
 		s := &Scan{view: v, options: o, names: v.names}
 		err := s.run(ctx, try == 1, read)
-		switch {
-		case !errors.Is(err, ErrConflict) || !s.snapshot.outdated.Load():
-			// The scan has not lost its moment.
+		if hasLostMoment := errors.Is(err, ErrConflict) && s.snapshot.outdated.Load(); !hasLostMoment {
 			return err
-		case !s.hasDelivered && try < scanTries: // try again
-		case o.Pages:
-			return errKeptChanging
-		default:
-			return errMomentLost
 		}
+		if !s.hasDelivered && try < scanTries {
+			continue
+		}
+		if o.Pages {
+			return errKeptChanging
+		}
+		return errMomentLost
 	}
 }
 
-// run makes one try. A moment is a log index. The node can hold it, which means keeping the old
-// values for the scan. The first try of a small, repeatable scan does without that.
+// run makes one try. The first try of a small, repeatable scan does without a hold.
 func (s *Scan) run(ctx context.Context, isFirst bool, read func(*Scan) error) error {
 	hasPatterns := isPattern(s.view.selection)
 	isSmall := len(s.names)*len(s.options.Variables) <= keysPerPage && !hasPatterns
@@ -134,8 +137,8 @@ func (s *Scan) run(ctx context.Context, isFirst bool, read func(*Scan) error) er
 func (s *Scan) begin(stale, holds bool) {
 	s.snapshot = newSnapshot(s.view.c, stale)
 	if holds {
-		// A random ID of the scan that is never 0.
-		s.snapshot.pin, s.snapshot.scan = true, rand.Uint64()|1
+		s.snapshot.wantsPin = true
+		s.snapshot.scanID = rand.Uint64() | 1 // never 0
 	}
 }
 
@@ -143,7 +146,7 @@ func (s *Scan) begin(stale, holds bool) {
 // the names of the view stay.
 func (s *Scan) matchPatterns(ctx context.Context) (err error) {
 	// A request without keys only chooses the moment.
-	if _, err = s.fetch(ctx, nil, false); err == nil && s.snapshot.held {
+	if _, err = s.fetch(ctx, nil, false /* typesOnly */); err == nil && s.snapshot.held {
 		s.names, err = s.view.c.selectNames(ctx, s.view.selection, s.snapshot)
 	}
 	return err
@@ -159,17 +162,18 @@ func (s *Scan) fetch(ctx context.Context, keys []*api.GetKey, typesOnly bool) (*
 	return r, err
 }
 
+// startRenewal renews the hold of the moment in the background, until the caller stops it.
 func (s *snapshot) startRenewal(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	own := s.part()
+	renewer := s.emptyCopy()
 	// A loss during a renewal must not fail the reader, which may already have all that it needs.
-	own.outdated = new(atomic.Bool)
+	renewer.outdated = new(atomic.Bool)
 	var renewal sync.WaitGroup
 	renewal.Go(func() {
 		for tick := time.Tick(renewHoldEvery); ; {
 			select {
 			case <-tick:
-				_, _ = own.request(ctx, &api.ReadVariables{}) // the next page reports a loss
+				_, _ = renewer.request(ctx, &api.ReadVariables{}) // the next page reports a loss
 			case <-ctx.Done():
 				return
 			}
@@ -190,9 +194,9 @@ func (s *Scan) end(ctx context.Context) {
 	s.stopRenewal = nil
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTimeout)
 	defer cancel()
-	release := &api.ReadVariables{Scan: s.snapshot.scan, At: s.snapshot.index, Release: true}
+	release := &api.ReadVariables{Scan: s.snapshot.scanID, At: s.snapshot.index, Release: true}
 	// The hold also ends without this request.
-	_, _ = s.view.c.conn.Do(ctx, &api.Call{Stale: s.snapshot.stale, Op: &api.Call_ReadVariables{ReadVariables: release}}, false)
+	_, _ = s.view.c.do(ctx, &api.Call{Stale: s.snapshot.stale, Op: &api.Call_ReadVariables{ReadVariables: release}})
 }
 
 // Names returns the namespaces of the scan in their order. The caller must not change the list.
@@ -204,7 +208,7 @@ func (s *Scan) NoRestart() { s.hasDelivered = true }
 
 // Rows returns a pass over the namespaces in their order. An error is its last element.
 func (s *Scan) Rows(ctx context.Context) iter.Seq2[*Row, error] {
-	return s.rows(ctx, passOptions{share: viewReadBytes, downloads: true})
+	return s.rows(ctx, passOptions{maxRowBytes: viewReadBytes, downloads: true})
 }
 
 // Types is like Rows, but fetches no values: each StoredValue has only Err, Type and Version.
@@ -236,7 +240,7 @@ func (s *Scan) rows(ctx context.Context, o passOptions) iter.Seq2[*Row, error] {
 // error ends the pass. With ScanOptions.Pages, it can prepare a row again whose function it has not
 // called.
 func (s *Scan) Each(ctx context.Context, prepare func(*Row) (emit func() error)) error {
-	return s.pass(ctx, passOptions{share: viewReadBytes / 2, downloads: true}, prepare)
+	return s.pass(ctx, passOptions{maxRowBytes: viewReadBytes / 2, downloads: true}, prepare)
 }
 
 // Variable returns the JSON of Values[i]. See [Namespace.Variable].

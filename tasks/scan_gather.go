@@ -47,17 +47,17 @@ func (v *View) GatherJSON(ctx context.Context, key string) (list []json.RawMessa
 func (s *Scan) GatherJSON(ctx context.Context, add func([]json.RawMessage) error) (warning string, err error) {
 	g := gathering{key: s.options.Variables[0], add: add}
 	var failed []*NamespaceError
-	err = s.Each(ctx, func(r *Row) func() error {
-		part, err := partOf(ctx, r)
+	err = s.Each(ctx, func(row *Row) func() error {
+		part, err := partOf(ctx, row)
 		return func() error {
 			if warning == "" && part.warning != "" {
-				warning = fmt.Sprintf("%s in %s: %s", g.key, r.Namespace, part.warning)
+				warning = fmt.Sprintf("%s in %s: %s", g.key, row.Namespace, part.warning)
 			}
 			if err == nil {
-				err = g.check(r.Namespace, part)
+				err = g.check(row.Namespace, part)
 			}
 			if err != nil {
-				failed = append(failed, &NamespaceError{r.Namespace, err})
+				failed = append(failed, &NamespaceError{row.Namespace, err})
 			}
 			if len(failed) > 0 { // after a failure, only collect further errors
 				return nil
@@ -75,11 +75,11 @@ func (s *Scan) GatherJSON(ctx context.Context, add func([]json.RawMessage) error
 type partKind int
 
 const (
-	// A nil pointer among single values is an element, and a nil slice of a named type has none.
-	// Both have the same JSON.
-	nullPart partKind = iota
-	listPart
-	singlePart
+	// nullPart is the JSON null. Among single values it is a nil pointer, and counts as an element.
+	// Among lists it is a nil slice of a named type, and adds nothing.
+	nullPart   partKind = iota
+	listPart            // a slice or array, which adds its elements
+	singlePart          // any other value, which is one element
 )
 
 // gatheredPart is the variable of one namespace.
@@ -90,6 +90,7 @@ type gatheredPart struct {
 	warning  string
 }
 
+// partOf returns what the first variable of a row adds to the gathered list.
 func partOf(ctx context.Context, r *Row) (part gatheredPart, err error) {
 	v, err := r.Variable(ctx, 0)
 	if err != nil {
@@ -105,7 +106,7 @@ func partOf(ctx context.Context, r *Row) (part gatheredPart, err error) {
 	case string(v.JSON) == "null" && !strings.HasPrefix(v.Type, "["):
 		// A nil slice whose type begins with "[" is an empty list instead.
 		part.kind = nullPart
-	case json.Unmarshal(v.JSON, &part.elements) != nil:
+	case json.Unmarshal(v.JSON, &part.elements) != nil: // the value is no list
 		part.kind, part.elements = singlePart, []json.RawMessage{v.JSON}
 	}
 	return part, nil
@@ -113,16 +114,16 @@ func partOf(ctx context.Context, r *Row) (part gatheredPart, err error) {
 
 // bytesOf returns the elements of a list of bytes whose JSON is a text in base64. Its types can
 // have names, as in []Cell.
-func bytesOf(x StoredValue, j json.RawMessage) (list []byte, ok bool) {
-	if !bytes.HasPrefix(j, []byte(`"`)) || x.Type == "string" {
+func bytesOf(value StoredValue, encoded json.RawMessage) (list []byte, ok bool) {
+	if !bytes.HasPrefix(encoded, []byte(`"`)) || value.Type == "string" {
 		return nil, false
 	}
-	stored, err := gotypes.Numbers(x.Unit, x.Root)
+	stored, err := gotypes.Numbers(value.Unit, value.Root)
 	for stored.Kind() == reflect.Pointer || stored.Kind() == reflect.Interface {
 		stored = stored.Elem()
 	}
 	isBytes := err == nil && stored.Kind() == reflect.Slice && stored.Type().Elem().Kind() == reflect.Uint8
-	ok = isBytes && json.Unmarshal(j, &list) == nil && bytes.Equal(list, stored.Bytes()) // a method can write another text
+	ok = isBytes && json.Unmarshal(encoded, &list) == nil && bytes.Equal(list, stored.Bytes()) // a method can write another text
 	return list, ok
 }
 
@@ -151,6 +152,8 @@ func (g *gathering) check(namespace string, part gatheredPart) error {
 	return fmt.Errorf("%w: %s is a list, but in %s it has type %s, which is not a slice or array", ErrInvalid, g.key, g.first, g.firstType)
 }
 
+// append passes the elements of a part on. Null parts wait until a single value shows that they are
+// elements.
 func (g *gathering) append(part gatheredPart) error {
 	if part.kind == nullPart {
 		g.nulls++

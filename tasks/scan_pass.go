@@ -27,9 +27,9 @@ const (
 )
 
 type passOptions struct {
-	typesOnly bool
-	downloads bool  // fetch large values before the callback gets the row, and not at each read
-	share     int64 // the most bytes that one row counts towards viewReadBytes
+	typesOnly   bool
+	downloads   bool  // fetch large values before the callback gets the row, and not at each read
+	maxRowBytes int64 // the most bytes that one row counts towards viewReadBytes
 }
 
 // preparedRow is a row on its way through a pass.
@@ -48,77 +48,87 @@ func (s *Scan) pass(ctx context.Context, o passOptions, prepare func(*Row) func(
 		if !errors.Is(err, errMomentLost) || !s.options.Pages {
 			return err
 		}
-		if emitted > 0 {
-			next, tries = next+emitted, 0
+		if emitted > 0 { // only the tries without progress count
+			next += emitted
+			tries = 0
 		}
 		if tries == scanTries {
 			s.snapshot.outdated.Store(false) // another start of the whole scan would not help
 			return errKeptChanging
 		}
 		s.end(ctx)
-		s.begin(false, true) // a new moment, which the leader holds
+		s.begin(false /* stale */, true /* holds */)
 	}
 }
 
 // passFrom prepares and emits the rows from a position on, while the moment lasts.
 func (s *Scan) passFrom(ctx context.Context, from int, o passOptions, prepare func(*Row) func() error) (emitted int, err error) {
-	work, stop := context.WithCancel(ctx)
+	workCtx, stop := context.WithCancel(ctx)
 	var stages sync.WaitGroup
 	defer stages.Wait()
 	defer stop()
 
 	var fetchErr error // read it after queue is closed
-	pages, queue := make(chan []*Row), make(chan *preparedRow, viewParallel)
+	pages := make(chan []*Row)
+	unprepared := make(chan *preparedRow)          // rows for the goroutines that prepare them
+	queue := make(chan *preparedRow, viewParallel) // the same rows, in order, for this goroutine
 	credit := semaphore.NewWeighted(viewReadBytes)
+
+	// Fetch the pages.
 	stages.Go(func() {
 		defer close(pages)
-		fetchErr = s.fetchPages(work, from, o.typesOnly, pages)
+		fetchErr = s.fetchPages(workCtx, from, o.typesOnly, pages)
 	})
-	unprepared := make(chan *preparedRow)
+	// Prepare the rows.
 	for range min(viewParallel, len(s.names)-from) { // a goroutine for each row would grow its stack each time
 		stages.Go(func() {
-			for p := range unprepared {
-				p.emit, p.row = p.row.prepare(work, o, prepare), nil
-				close(p.ready)
+			for pending := range unprepared {
+				pending.emit = pending.row.prepare(workCtx, o, prepare)
+				pending.row = nil
+				close(pending.ready)
 			}
 		})
 	}
+	// Hand out the rows of each page, as far as the credit allows.
 	stages.Go(func() {
 		defer close(queue)
 		defer close(unprepared)
 		for page := range pages {
-			for i := 0; i < len(page) && work.Err() == nil; i++ {
-				p := &preparedRow{row: page[i], ready: make(chan struct{}), bytes: min(page[i].size(), o.share)}
+			for i := 0; i < len(page) && workCtx.Err() == nil; i++ {
+				pending := &preparedRow{row: page[i], ready: make(chan struct{}), bytes: min(page[i].size(), o.maxRowBytes)}
 				page[i] = nil // its values must not last as long as the page
-				if credit.Acquire(work, p.bytes) != nil {
+				if credit.Acquire(workCtx, pending.bytes) != nil {
 					break
 				}
-				unprepared <- p
+				unprepared <- pending
 				select {
-				case queue <- p:
-				case <-work.Done():
+				case queue <- pending:
+				case <-workCtx.Done():
 				}
 			}
 		}
 	})
 
-	for p := range queue {
-		<-p.ready
+	// Emit the rows in order.
+	for pending := range queue {
+		<-pending.ready
 		if ctx.Err() != nil {
 			break
 		}
-		if err := p.emit(); err != nil {
+		if err := pending.emit(); err != nil {
 			return emitted, err
 		}
-		emitted, p.emit = emitted+1, nil
-		credit.Release(p.bytes)
+		emitted++
+		pending.emit = nil
+		credit.Release(pending.bytes)
 	}
 	switch {
 	case from+emitted == len(s.names):
 		return emitted, nil
 	case ctx.Err() != nil:
 		stages.Wait()
-		// Otherwise fetchErr is the better error: it also says what the client has waited for.
+		// If fetchErr has the context's error, it is better: it also says what the client waited
+		// for.
 		if !errors.Is(fetchErr, ctx.Err()) {
 			return emitted, conn.ContextError(ctx)
 		}
@@ -149,36 +159,38 @@ func (s *Scan) fetchPages(ctx context.Context, from int, typesOnly bool, pages c
 func (s *Scan) fetchPage(ctx context.Context, from int, typesOnly bool) (page []*Row, err error) {
 	variables := s.options.Variables
 	var keys []*api.GetKey
-	for _, name := range s.names[from:min(from+max(keysPerPage/len(variables), 1), len(s.names))] {
+	rowsPerPage := max(keysPerPage/len(variables), 1)
+	for _, name := range s.names[from:min(from+rowsPerPage, len(s.names))] {
 		for _, key := range variables {
 			keys = append(keys, &api.GetKey{Namespace: name, Key: key})
 		}
 	}
-	for done := 0; done < len(keys); {
-		r, err := s.fetch(ctx, keys[done:], typesOnly)
+	for received := 0; received < len(keys); {
+		r, err := s.fetch(ctx, keys[received:], typesOnly)
 		if err != nil {
 			return nil, err
 		}
 		list := r.GetVariables()
 		for i, v := range list.GetValues() {
-			if done%len(variables) == 0 { // the first variable of a row
-				page = append(page, &Row{Namespace: keys[done].Namespace, position: from + len(page), keys: variables, snapshot: s.snapshot.part()})
+			if received%len(variables) == 0 { // the first variable of a row
+				page = append(page, &Row{Namespace: keys[received].Namespace, position: from + len(page), keys: variables, snapshot: s.snapshot.emptyCopy()})
 			}
 			row := page[len(page)-1]
-			row.snapshot.values[variableName{row.Namespace, keys[done].Key}] = replyOf(r, v)
+			row.snapshot.values[variableName{row.Namespace, keys[received].Key}] = replyOf(r, v)
 			// A stamp is protobuf's name for the content version of a namespace.
 			if i < len(list.Stamps) && list.Stamps[i].Namespace != "" {
-				row.Exists, row.snapshot.contentVersions[row.Namespace] = list.Stamps[i].Version > 0, list.Stamps[i]
+				row.Exists = list.Stamps[i].Version > 0
+				row.snapshot.contentVersions[row.Namespace] = list.Stamps[i]
 			}
-			done++
+			received++
 		}
 		keys = keys[:len(page)*len(variables)] // finish only the last row; the next page has the others
 	}
 	return page, nil
 }
 
-// part returns a snapshot of the same moment without values, which another goroutine can use.
-func (s *snapshot) part() *snapshot {
+// emptyCopy returns a snapshot of the same moment without values, which another goroutine can use.
+func (s *snapshot) emptyCopy() *snapshot {
 	part := *s
 	part.contentVersions, part.values = map[string]*api.Stamp{}, map[variableName]*api.Reply{}
 	return &part
@@ -198,13 +210,13 @@ func (r *Row) prepare(ctx context.Context, o passOptions, prepare func(*Row) fun
 	r.Values = make([]StoredValue, len(r.keys))
 	for i, key := range r.keys {
 		err := r.snapshot.use(variableName{r.Namespace, key}, func(reply *api.Reply) (err error) {
-			a := reply.GetVariable()
-			r.Values[i] = StoredValue{Type: a.GetType(), Version: a.GetVersion()}
+			stored := reply.GetVariable()
+			r.Values[i] = StoredValue{Type: stored.GetType(), Version: stored.GetVersion()}
 			if o.downloads {
-				if a.Unit, err = r.reader().encodedValue(ctx, a); err == nil {
-					a.Parts = nil // Row.Variable and Row.Get use the same bytes
+				if stored.Unit, err = r.reader().encodedValue(ctx, stored); err == nil {
+					stored.Parts = nil // Row.Variable and Row.Get use the same bytes
 				}
-				r.Values[i].Unit, r.Values[i].Root, r.Values[i].Methods = a.Unit, int(a.Root), a.Methods
+				r.Values[i].Unit, r.Values[i].Root, r.Values[i].Methods = stored.Unit, int(stored.Root), stored.Methods
 			}
 			return err
 		})

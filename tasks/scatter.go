@@ -21,17 +21,18 @@ func (v *View) ScatterJSON(ctx context.Context, key string, values []json.RawMes
 	// One part could lead to another type than the whole list: the part [1] of [1, 2.5] would be a
 	// []int, and an empty part has no type. So a new variable gets the type of an example.
 	example := commonExample(values)
-	ctx, tell := gatherSets(ctx, v.id, key)
+	ctx, tell := collectNamedSets(ctx, v.id, key)
 	defer tell()
 	return v.together(ctx, func(i int, n *Namespace) error {
-		from, to := v.share(i, len(values))
+		from, to := v.partRange(i, len(values))
 		return n.setValue(ctx, key, &sentValue{data: jsonArray(values[from:to])}, &api.SetKey{Example: []byte(example)})
 	})
 }
 
-// share returns the range of a list that namespace i gets.
-func (v *View) share(i, length int) (from, to int) {
-	size, longer := length/len(v.names), length%len(v.names)
+// partRange returns the range of a list that namespace i gets.
+func (v *View) partRange(i, length int) (from, to int) {
+	size := length / len(v.names)
+	longer := length % len(v.names) // so many of the first parts have one more element
 	return i*size + min(i, longer), (i+1)*size + min(i+1, longer)
 }
 
@@ -49,18 +50,18 @@ func (v *View) scatterSlice(ctx context.Context, key string, list reflect.Value)
 func (v *View) encodeParts(list reflect.Value, encodePart func(reflect.Value) (*sentValue, error)) ([]*sentValue, error) {
 	parts := make([]*sentValue, len(v.names))
 	err := v.each(func(i int, _ *Namespace) (err error) {
-		parts[i], err = encodePart(list.Slice(v.share(i, list.Len())))
+		parts[i], err = encodePart(list.Slice(v.partRange(i, list.Len())))
 		return err
 	})
 	if err != nil {
-		return nil, v.setNothing(err)
+		return nil, v.nothingSetInAll(err)
 	}
 	return parts, nil
 }
 
-// setNothing returns the first failure in an error of the view as the failure of all its
+// nothingSetInAll returns the first failure in an error of the view as the failure of all its
 // namespaces.
-func (v *View) setNothing(err error) error {
+func (v *View) nothingSetInAll(err error) error {
 	return v.each(func(int, *Namespace) error { return fmt.Errorf("nothing was set: %w", firstFailure(err)) })
 }
 
@@ -90,7 +91,8 @@ func jsonArray(values []json.RawMessage) json.RawMessage {
 	return b.Bytes()
 }
 
-// The JSON arrays from which a namespace creates variables, one for each slice type.
+// An example is a JSON array from which the leader derives the type of a new variable. There is one
+// for each slice type.
 const (
 	exampleInts    = `[0]`
 	exampleFloats  = `[0.5]`
@@ -120,8 +122,8 @@ func exampleOfJSON(j json.RawMessage) string {
 func commonExample(values []json.RawMessage) string {
 	isNumber := func(example string) bool { return example == exampleInts || example == exampleFloats }
 	common := ""
-	for _, x := range values {
-		switch example := exampleOfJSON(x); {
+	for _, value := range values {
+		switch example := exampleOfJSON(value); {
 		case example != exampleAny && (common == "" || common == example):
 			common = example
 		case isNumber(common) && isNumber(example):
@@ -152,7 +154,7 @@ func gather[S any](ctx context.Context, v *View, key string) (list S, err error)
 type slicePart struct {
 	decoded reflect.Value // addressable slice
 	encoded int           // the number of elements that fill writes; decoded is then empty
-	// Decodes the elements into their place in the whole slice; can be nil.
+	// fill decodes the elements into their place in the whole slice. It can be nil.
 	fill func(reflect.Value) error
 }
 
@@ -172,7 +174,8 @@ func joinParts(all reflect.Value, parts []slicePart) error {
 	if isNil {
 		return nil
 	}
-	joined, at := reflect.MakeSlice(all.Type(), size, size), 0
+	joined := reflect.MakeSlice(all.Type(), size, size)
+	at := 0
 	for _, p := range parts {
 		if p.fill != nil {
 			if err := p.fill(joined.Slice(at, at+p.encoded)); err != nil {

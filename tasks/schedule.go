@@ -89,7 +89,7 @@ func (c *Client) Schedule(ctx context.Context, s Schedule) (*ScheduleInfo, error
 	if err := taskopts.Of(&task).CheckSchedule(); err != nil {
 		return nil, fmt.Errorf("schedule %s: %w: %w", s.Name, ErrInvalid, err)
 	}
-	msg, err := task.request(false)
+	msg, err := task.request(false /* wait */)
 	if err != nil {
 		return nil, fmt.Errorf("schedule %s: %w", s.Name, err)
 	}
@@ -99,7 +99,7 @@ func (c *Client) Schedule(ctx context.Context, s Schedule) (*ScheduleInfo, error
 			return nil, err
 		}
 	}
-	r, err := c.doTask(ctx, &task, msg, &api.Call{Op: &api.Call_PutSchedule{PutSchedule: &api.PutSchedule{Replace: s.Replace,
+	r, err := c.sendSubmission(ctx, &task, msg, &api.Call{Op: &api.Call_PutSchedule{PutSchedule: &api.PutSchedule{Replace: s.Replace,
 		Schedule: &api.Schedule{Name: s.Name, Spec: s.Spec, Zone: s.Zone, CatchUp: string(s.CatchUp), Task: msg}}}})
 	if err != nil {
 		return nil, fmt.Errorf("schedule %s: %w", s.Name, err)
@@ -128,7 +128,7 @@ func (c *Client) GetSchedule(ctx context.Context, name string) (*ScheduleInfo, e
 
 // Schedules returns all schedules, sorted by name.
 func (c *Client) Schedules(ctx context.Context) ([]*ScheduleInfo, error) {
-	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ListSchedules{ListSchedules: &api.ListSchedules{}}}, false)
+	r, err := c.do(ctx, &api.Call{Op: &api.Call_ListSchedules{ListSchedules: &api.ListSchedules{}}})
 	if err != nil {
 		return nil, fmt.Errorf("schedules: %w", err)
 	}
@@ -172,7 +172,7 @@ func (c *Client) RemoveSchedule(ctx context.Context, name string) error {
 
 // RunSchedule submits the task of a schedule once, now, even if the schedule is paused.
 func (c *Client) RunSchedule(ctx context.Context, name string) (*Info, error) {
-	r, err := c.conn.Do(ctx, scheduleChange(name, "run", NewID()), false)
+	r, err := c.do(ctx, scheduleChange(name, "run", NewID()))
 	if err != nil {
 		return nil, fmt.Errorf("schedule %s: %w", name, err)
 	}
@@ -186,7 +186,7 @@ func scheduleChange(name, what, id string) *api.Call {
 }
 
 func (c *Client) schedule(ctx context.Context, name string, msg *api.Call) (*ScheduleInfo, error) {
-	r, err := c.conn.Do(ctx, msg, false)
+	r, err := c.do(ctx, msg)
 	if err != nil {
 		return nil, fmt.Errorf("schedule %s: %w", name, err)
 	}

@@ -58,7 +58,7 @@ func (c *Client) Count(ctx context.Context, f Filter, cursor string) (*MatchCoun
 	if err != nil {
 		return nil, fmt.Errorf("count tasks: %w", err)
 	}
-	return &MatchCount{int(list.GetCount()), list.GetNext(), int(list.GetExamined()), list.GetIndexing()}, nil
+	return &MatchCount{Tasks: int(list.GetCount()), Next: list.GetNext(), Examined: int(list.GetExamined()), Indexing: list.GetIndexing()}, nil
 }
 
 // searchMode selects the content of the answer to a search.
@@ -71,7 +71,7 @@ const (
 )
 
 func (c *Client) search(ctx context.Context, f Filter, cursor string, mode searchMode) (*api.TaskList, error) {
-	list, err := f.wire()
+	list, err := f.request()
 	if err != nil {
 		return nil, err
 	}
@@ -85,7 +85,7 @@ func (c *Client) search(ctx context.Context, f Filter, cursor string, mode searc
 }
 
 func (c *Client) askIndex(ctx context.Context, q *api.SearchTasks) (*api.TaskList, error) {
-	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_SearchTasks{SearchTasks: q}}, false)
+	r, err := c.do(ctx, &api.Call{Op: &api.Call_SearchTasks{SearchTasks: q}})
 	return r.GetTasks(), err
 }
 

@@ -41,7 +41,7 @@ func newSecurity(s *api.Security) Security {
 func (c *Client) Secure(ctx context.Context) (token string, err error) {
 	secret := credential.NewSecret()
 	key := secret.Fingerprint()
-	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_Secure{Secure: &api.SecureFarm{Key: key[:]}}}, true)
+	r, err := c.doLong(ctx, &api.Call{Op: &api.Call_Secure{Secure: &api.SecureFarm{Key: key[:]}}})
 	if err != nil {
 		return "", fmt.Errorf("secure the farm: %w", err)
 	}
@@ -50,7 +50,7 @@ func (c *Client) Secure(ctx context.Context) (token string, err error) {
 
 // RequireTokens takes a farm from ModeMixed to ModeSecured, for good. The client needs RoleAdmin.
 func (c *Client) RequireTokens(ctx context.Context) error {
-	if _, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_RequireTokens{RequireTokens: &api.RequireTokens{}}}, true); err != nil {
+	if _, err := c.doLong(ctx, &api.Call{Op: &api.Call_RequireTokens{RequireTokens: &api.RequireTokens{}}}); err != nil {
 		return fmt.Errorf("require tokens: %w", err)
 	}
 	return nil
@@ -63,7 +63,7 @@ func (c *Client) RotateAuthority(ctx context.Context) (Security, error) {
 	if err != nil {
 		return Security{}, err
 	}
-	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_RotateAuthority{RotateAuthority: &api.RotateAuthority{Generation: uint64(s.Security.Generation)}}}, true)
+	r, err := c.doLong(ctx, &api.Call{Op: &api.Call_RotateAuthority{RotateAuthority: &api.RotateAuthority{Generation: uint64(s.Security.Generation)}}})
 	if err != nil {
 		return Security{}, fmt.Errorf("rotate the authority: %w", err)
 	}
@@ -85,14 +85,14 @@ type AuditEvent struct {
 func (c *Client) Audit(ctx context.Context, after uint64) iter.Seq2[AuditEvent, error] {
 	return func(yield func(AuditEvent, error) bool) {
 		for last, more := after, true; more; {
-			r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ReadAudit{ReadAudit: &api.ReadAudit{After: last}}}, false)
+			r, err := c.do(ctx, &api.Call{Op: &api.Call_ReadAudit{ReadAudit: &api.ReadAudit{After: last}}})
 			if err != nil {
 				yield(AuditEvent{}, fmt.Errorf("read the audit log: %w", err))
 				return
 			}
 			more = false
 			for _, e := range r.GetAudit().GetEvents() {
-				if !yield(AuditEvent{e.Number, unixTime(e.Time), e.By, e.Action, e.Object, e.Detail}, nil) {
+				if !yield(AuditEvent{Number: e.Number, Time: unixTime(e.Time), By: e.By, Action: e.Action, Object: e.Object, Detail: e.Detail}, nil) {
 					return
 				}
 				last, more = e.Number, true

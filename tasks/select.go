@@ -36,25 +36,26 @@ func (c *Client) Select(ctx context.Context, selection string) (*View, error) {
 // selectNames returns the names of a selection. Without a snapshot, patterns match the namespaces
 // that exist now. A scan passes its snapshot, so that they match those that existed at the log
 // index from which it reads the variables.
-func (c *Client) selectNames(ctx context.Context, selection string, at *snapshot) (names []string, err error) {
-	parts, err := patterns(selection)
+func (c *Client) selectNames(ctx context.Context, selection string, snap *snapshot) (names []string, err error) {
+	parts, err := expandSelection(selection)
 	if err != nil {
 		return nil, err
 	}
 	if len(parts) == 1 && isPattern(parts[0]) {
-		return c.matchingNames(ctx, parts[0], at)
+		return c.matchingNames(ctx, parts[0], snap)
 	}
 	seen := map[string]bool{}
 	for _, part := range parts {
 		matched := []string{part}
 		if isPattern(part) {
-			if matched, err = c.matchingNames(ctx, part, at); err != nil {
+			if matched, err = c.matchingNames(ctx, part, snap); err != nil {
 				return nil, err
 			}
 		}
 		for _, name := range matched {
 			if !seen[name] {
-				seen[name], names = true, append(names, name)
+				seen[name] = true
+				names = append(names, name)
 			}
 		}
 	}
@@ -70,29 +71,29 @@ const namesPerPage = 10_000
 //
 // The pages have two cursors. One passes over the existing namespaces. With a snapshot, the other
 // passes over those that were removed after its index, and so still belong to the list.
-func (c *Client) matchingNames(ctx context.Context, pattern string, at *snapshot) (names []string, err error) {
+func (c *Client) matchingNames(ctx context.Context, pattern string, snap *snapshot) (names []string, err error) {
 	var from string
 	var removedFrom uint64
 	for more := true; more; {
 		q := &api.ListNamespaces{Pattern: pattern, Limit: namesPerPage, NamesOnly: true, From: from, RemovedFrom: removedFrom}
 		call := &api.Call{Op: &api.Call_ListNamespaces{ListNamespaces: q}}
-		if at != nil {
-			q.At, call.Stale = at.index, at.stale
+		if snap != nil {
+			q.At, call.Stale = snap.index, snap.stale
 		}
-		r, err := c.conn.Do(ctx, call, false)
+		r, err := c.do(ctx, call)
 		list := r.GetNamespaces()
 		// The node refuses an index whose state it no longer keeps, or answers for another index.
 		// The scan must then start again.
 		isOutdated := errors.Is(err, ErrConflict) || (err == nil && list.GetAt() != q.At)
-		if at != nil && isOutdated {
-			return nil, at.lose()
+		if snap != nil && isOutdated {
+			return nil, snap.markOutdated()
 		}
 		if err != nil {
 			return nil, fmt.Errorf("list namespaces: %w", err)
 		}
 		for _, n := range list.GetNamespaces() {
-			// The next page repeats this name, and Compact removes the duplicate.
-			names, from = append(names, n.Name), n.Name
+			names = append(names, n.Name)
+			from = n.Name // the next page repeats this name, and Compact removes the duplicate
 		}
 		removedFrom = list.GetRemovedNext()
 		more = list.GetMore() || removedFrom != 0
@@ -120,8 +121,8 @@ func (v *View) CheckSize() error {
 // It serves farm's own tools, and other programs do not need it.
 func IsSelection(s string) bool { return group.Is(s) }
 
-// patterns splits a selection into names and patterns, without ranges.
-func patterns(selection string) ([]string, error) {
+// expandSelection splits a selection into names and patterns, without ranges.
+func expandSelection(selection string) ([]string, error) {
 	parts, err := group.ExpandUpTo(selection, group.MaxRead)
 	return parts, groupError(err)
 }
@@ -158,33 +159,33 @@ func isOnePattern(selection string) bool {
 // pattern and the corresponding range then select the same order, and Gather with one of them
 // returns the values that Scatter distributed with the other.
 func compareNumerically(a, b string) int {
-	x, y := a, b
-	for x != "" && y != "" {
-		nx, ny := digits(x), digits(y)
-		if nx > 0 && ny > 0 {
-			dx, dy := strings.TrimLeft(x[:nx], "0"), strings.TrimLeft(y[:ny], "0")
-			if len(dx) != len(dy) {
-				return len(dx) - len(dy)
+	restA, restB := a, b
+	for restA != "" && restB != "" {
+		digitsA, digitsB := leadingDigits(restA), leadingDigits(restB)
+		if digitsA > 0 && digitsB > 0 {
+			numberA, numberB := strings.TrimLeft(restA[:digitsA], "0"), strings.TrimLeft(restB[:digitsB], "0")
+			if len(numberA) != len(numberB) {
+				return len(numberA) - len(numberB)
 			}
-			if c := strings.Compare(dx, dy); c != 0 {
+			if c := strings.Compare(numberA, numberB); c != 0 {
 				return c
 			}
-			x, y = x[nx:], y[ny:]
+			restA, restB = restA[digitsA:], restB[digitsB:]
 			continue
 		}
-		if x[0] != y[0] {
-			return int(x[0]) - int(y[0])
+		if restA[0] != restB[0] {
+			return int(restA[0]) - int(restB[0])
 		}
-		x, y = x[1:], y[1:]
+		restA, restB = restA[1:], restB[1:]
 	}
-	if len(x) != len(y) {
-		return len(x) - len(y)
+	if len(restA) != len(restB) {
+		return len(restA) - len(restB)
 	}
 	return strings.Compare(a, b) // they differ only in leading zeros
 }
 
-// digits returns the number of digits at the start of s.
-func digits(s string) int {
+// leadingDigits returns the number of digits at the start of s.
+func leadingDigits(s string) int {
 	n := 0
 	for n < len(s) && '0' <= s[n] && s[n] <= '9' {
 		n++

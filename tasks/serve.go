@@ -1,6 +1,7 @@
 package tasks
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -90,22 +91,20 @@ func (o *WorkerOptions) offer() offer.Offer {
 	return offer.Offer{CPUs: o.CPUs, Memory: o.Memory, Units: o.Resources}
 }
 
-func (o *WorkerOptions) defaults() error {
+// fillAndCheck fills in the defaults, and returns an error if an option is invalid.
+func (o *WorkerOptions) fillAndCheck() error {
 	if o.Name == "" {
 		o.Name = workerName()
 	}
 	if o.Slots == 0 {
 		o.Slots = runtime.GOMAXPROCS(0)
 	}
-	for _, d := range []struct {
-		is    *time.Duration
-		other time.Duration
-	}{{&o.Timeout, DefaultAttemptTimeout}, {&o.Grace, DefaultGrace}, {&o.DrainTimeout, DefaultDrainTimeout}} {
-		if *d.is == 0 {
-			*d.is = d.other
-		}
-		if *d.is < 0 {
-			return fmt.Errorf("%w: Timeout, Grace and DrainTimeout cannot be negative, but one is %v", ErrInvalid, *d.is)
+	o.Timeout = cmp.Or(o.Timeout, DefaultAttemptTimeout)
+	o.Grace = cmp.Or(o.Grace, DefaultGrace)
+	o.DrainTimeout = cmp.Or(o.DrainTimeout, DefaultDrainTimeout)
+	for _, d := range []time.Duration{o.Timeout, o.Grace, o.DrainTimeout} {
+		if d < 0 {
+			return fmt.Errorf("%w: Timeout, Grace and DrainTimeout cannot be negative, but one is %v", ErrInvalid, d)
 		}
 	}
 	if o.Logger == nil {
@@ -136,14 +135,14 @@ func (o *WorkerOptions) defaults() error {
 func workerName() string {
 	host, _ := os.Hostname()
 	host, _, _ = strings.Cut(host, ".")
-	if len(host) > 32 {
-		host = host[:32]
-	}
+	const maxHostLength, randomLength = 32, 12
+	host = host[:min(len(host), maxHostLength)]
 	id := NewID()
-	if name := host + "-" + id[len(id)-12:]; names.Name.Valid(name) {
+	random := id[len(id)-randomLength:]
+	if name := host + "-" + random; names.Name.Valid(name) {
 		return name
 	}
-	return "worker-" + id[len(id)-12:]
+	return "worker-" + random
 }
 
 // Serve offers the handlers of a Mux to the farm as a worker, until ctx ends.
@@ -167,23 +166,23 @@ func workerName() string {
 // Errors: ErrInvalid or ErrLimit for invalid options; ErrConflict if another worker has taken the
 // name; ErrStuck if handlers have not returned; ErrClosed if the client was closed, which ends the
 // contexts of handlers at once and gives their tasks to other workers; ErrDenied if the token does
-// not permit the handlers, or becomes invalid, or if another farm has replaced this one, as after a restore;
-// errors.ErrUnsupported if the farm is too old, see [Dial].
+// not permit the handlers, or becomes invalid, or if another farm has replaced this one, as after a
+// restore; errors.ErrUnsupported if the farm is too old, see [Dial].
 func (c *Client) Serve(ctx context.Context, m *Mux, o WorkerOptions) error {
-	silent := o.Logger == nil // without a Logger, only the serious warnings go to slog.Default
-	if err := o.defaults(); err != nil {
+	hasNoLogger := o.Logger == nil // without a Logger, only the serious warnings go to slog.Default
+	if err := o.fillAndCheck(); err != nil {
 		return fmt.Errorf("serve: %w", err)
 	}
 	r := newRunner(context.WithoutCancel(ctx), m, o, agent.Config{Dial: newLeaderDialer(c.conn, o.Logger).dial, Echo: true,
 		Fatal: func(err error) bool { return fatalError(err) != nil }, Quit: c.conn.Context().Done(), GetChunks: c.conn.GetChunks})
 	r.client = c
-	if silent {
+	if hasNoLogger {
 		r.warnings = slog.Default()
 	}
 	if n := len(r.handlers); n == 0 || n > MaxHandlers {
 		return fmt.Errorf("serve: %w: there are %d handlers; a worker has 1 to %d", ErrInvalid, n, MaxHandlers)
 	}
-	remove := timeskip.Add(r.id, r)
+	remove := timeskip.Add(r.id, r) // lets package taskstest move the clock of this worker
 	defer remove()
 	err := r.agent.Run(ctx)
 	stopped := leaderstream.Stopped(err) // Client.StopWorker has ended the worker
@@ -191,10 +190,10 @@ func (c *Client) Serve(ctx context.Context, m *Mux, o WorkerOptions) error {
 		return fmt.Errorf("serve: %w", fatalError(err))
 	}
 	r.agent.Lock()
-	left := r.agent.Stats()
+	stats := r.agent.Stats()
 	r.agent.Unlock()
 	// Withheld counts the handlers for which the worker has stopped waiting.
-	if stuck := left.Running + left.Withheld; stuck > 0 {
+	if stuck := stats.Running + stats.Withheld; stuck > 0 {
 		return fmt.Errorf("serve: %w: %d handlers have not returned", ErrStuck, stuck)
 	}
 	if ctx.Err() == nil && !stopped {

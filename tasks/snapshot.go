@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"sync/atomic"
 
 	"farm/internal/api"
@@ -18,26 +17,28 @@ import (
 // variableName identifies a variable.
 type variableName struct{ namespace, key string }
 
-// snapshot reads variables that all belong to one log index. Each further request checks that the
-// namespaces of the earlier ones are unchanged. If they have changed, the node answers from the
-// index that it has pinned for the snapshot; without one, the snapshot is outdated.
+// snapshot reads variables that all belong to one log index, although it needs several requests. It
+// has three ways to ensure that:
 //
-// The check uses content versions, which protobuf calls stamps. Each identifies one content of a
-// namespace. The snapshot of a scan can instead hold its index: the node keeps the old values until
-// the scan releases them, so the requests need no check.
+//   - Each request checks that the namespaces of the earlier ones are unchanged. It compares their
+//     content versions, which protobuf calls stamps. After a change, the snapshot is outdated.
+//   - With a pin, the node keeps the state of the index, and answers from it after such a change.
+//   - With a hold, which only scans have, the node keeps the old values until the scan releases
+//     them. The requests then need no check.
 type snapshot struct {
 	c               *Client
+	stale           bool   // any node may answer, see Namespace.Stale
 	task            string // ID of the task whose handler reads, or empty
-	denied          bool   // the token of that task does not apply to a namespace that it has read
-	stale           bool
-	mayHold         bool   // the reader may have reserved the namespaces, so that their tasks wait for it
-	pin             bool   // ask the node to keep the index; that costs more, so first tries do not
-	pinned          bool   // the node keeps it
-	scan            uint64 // with pin: ask the node to hold the index for the scan with this random number
-	held            bool   // the node holds it; those of release 0.11 only pin it
-	inLoop          bool   // a loop runs in one of the namespaces
-	index           uint64
-	contentVersions map[string]*api.Stamp
+	mayHaveReserved bool   // the reader may have reserved the namespaces, so that their tasks wait for it
+	wantsPin        bool   // ask for a pin; that costs more, so first tries do not
+	scanID          uint64 // unless it is 0: also ask for a hold under this random number
+
+	index           uint64                // 0 before the first answer
+	pinned          bool                  // the node has granted the pin
+	held            bool                  // the node has granted the hold; those of release 0.11 only pin
+	inLoop          bool                  // a loop runs in one of the namespaces
+	denied          bool                  // the token of the task does not apply to a namespace that it has read
+	contentVersions map[string]*api.Stamp // by namespace
 	values          map[variableName]*api.Reply
 	outdated        *atomic.Bool // the farm no longer has a value that the snapshot needs
 }
@@ -48,8 +49,8 @@ func newSnapshot(c *Client, stale bool) *snapshot {
 	return &snapshot{c: c, stale: stale, contentVersions: map[string]*api.Stamp{}, values: map[variableName]*api.Reply{}, outdated: new(atomic.Bool)}
 }
 
-// lose marks the snapshot as outdated, and returns errOutdated.
-func (s *snapshot) lose() error {
+// markOutdated marks the snapshot as outdated, and returns errOutdated.
+func (s *snapshot) markOutdated() error {
 	s.outdated.Store(true)
 	return errOutdated
 }
@@ -63,11 +64,11 @@ func (s *snapshot) load(ctx context.Context, key string, namespaces []string) er
 		}
 	}
 	for len(keys) > 0 {
-		r, err := s.fetch(ctx, keys, false)
+		r, err := s.fetch(ctx, keys, false /* typesOnly */)
 		if err != nil {
 			return err
 		}
-		keys = s.keep(keys, r)
+		keys = s.storeValues(keys, r)
 	}
 	return nil
 }
@@ -79,10 +80,10 @@ func (s *snapshot) fetch(ctx context.Context, keys []*api.GetKey, typesOnly bool
 	advances := false // whether the snapshot moves on to the index of this answer
 	if !s.held {
 		q.Unchanged, advances = s.conditions(q.Keys)
-		q.Pin = s.pin && advances
+		q.Pin = s.wantsPin && advances
 	}
 	if s.index == 0 { // the first request, which chooses the index
-		q.Scan = s.scan
+		q.Scan = s.scanID
 	}
 	r, err := s.request(ctx, q)
 	if err != nil {
@@ -110,8 +111,8 @@ func (s *snapshot) keepContentVersions(list *api.VariableList) {
 	}
 }
 
-// keep stores the values of an answer, and returns the keys that it lacks.
-func (s *snapshot) keep(keys []*api.GetKey, r *api.Reply) (rest []*api.GetKey) {
+// storeValues stores the values of an answer, and returns the keys that it lacks.
+func (s *snapshot) storeValues(keys []*api.GetKey, r *api.Reply) (rest []*api.GetKey) {
 	values := r.GetVariables().GetValues()
 	for i, v := range values {
 		// The task's token lacks the right for the namespace.
@@ -140,19 +141,22 @@ func (s *snapshot) conditions(keys []*api.GetKey) (unchanged []*api.Stamp, advan
 	return unchanged, s.index == 0
 }
 
+// reads returns the content versions of all namespaces that the snapshot has read.
 func (s *snapshot) reads() []*api.Stamp { return slices.Collect(maps.Values(s.contentVersions)) }
 
+// request sends a request with the snapshot's pin or hold. If the node refuses it, the snapshot is
+// outdated.
 func (s *snapshot) request(ctx context.Context, q *api.ReadVariables) (*api.Reply, error) {
 	if s.pinned {
 		q.At = s.index
 	}
 	if s.held {
-		q.Scan = s.scan
+		q.Scan = s.scanID
 	}
-	r, err := s.c.conn.Do(ctx, &api.Call{Stale: s.stale, Op: &api.Call_ReadVariables{ReadVariables: q}}, false)
+	r, err := s.c.do(ctx, &api.Call{Stale: s.stale, Op: &api.Call_ReadVariables{ReadVariables: q}})
 	ignoresHold := err == nil && s.held && !r.GetVariables().GetHeld() // a node of release 0.11 has become the leader
 	if errors.Is(err, ErrConflict) || ignoresHold {
-		return nil, s.lose()
+		return nil, s.markOutdated()
 	}
 	return r, err
 }
@@ -167,35 +171,36 @@ func (s *snapshot) use(name variableName, fn func(*api.Reply) error) error {
 	if err := fn(r); !errors.Is(err, chunk.ErrMismatch) {
 		return err
 	}
-	return s.lose()
+	return s.markOutdated()
 }
 
 // evaluate runs t, which computes the JSON of a variable. The source of t is the name of that
 // variable. The result belongs to the index of the snapshot.
 func (s *snapshot) evaluate(ctx context.Context, t Task) (*Info, error) {
-	if s.inLoop && !s.pinned && !s.mayHold { // only a pinned index lets the task see the same round
-		return nil, s.lose()
+	if s.inLoop && !s.pinned && !s.mayHaveReserved { // only a pinned index lets the task see the same round
+		return nil, s.markOutdated()
 	}
 	if s.stale && s.pinned { // only the leader runs tasks at a pinned index
-		return nil, s.lose()
+		return nil, s.markOutdated()
 	}
 	check := &api.ReadVariables{Unchanged: []*api.Stamp{s.contentVersions[t.Namespace]}}
 	// A task in the namespace would wait for the reader, and would see only the present, so import
 	// the namespace into a private task.
-	if s.mayHold || s.pinned {
-		t.Namespace, t.Source = "", fmt.Sprintf("import n %q; n.%s", nsimport.Prefix+t.Namespace, t.Source)
+	if s.mayHaveReserved || s.pinned {
+		t.Source = fmt.Sprintf("import n %q; n.%s", nsimport.Prefix+t.Namespace, t.Source)
+		t.Namespace = ""
 		if s.c.conn.DefaultEngine != "" {
 			t.Engine = "vm" // only the vm imports namespaces
 		}
 	}
-	q, err := t.request(true)
+	q, err := t.request(true /* wait */)
 	if err != nil {
 		return nil, err
 	}
 	if s.pinned {
 		q.Work.ReadAt = s.index
 	}
-	r, err := s.c.conn.Do(ctx, conn.SubmitCall(ctx, q), true)
+	r, err := s.c.doLong(ctx, conn.SubmitCall(ctx, q))
 	if err != nil {
 		return nil, err
 	}
@@ -203,53 +208,9 @@ func (s *snapshot) evaluate(ctx context.Context, t Task) (*Info, error) {
 	if (s.pinned && err == nil) || info == nil { // a success at a pinned index needs no check
 		return info, err
 	}
-	if _, err := s.request(ctx, check); err != nil { // a change can also be the reason for a failure
+	// Check that the namespace is unchanged, also after a failure, which a change can have caused.
+	if _, err := s.request(ctx, check); err != nil {
 		return nil, err
 	}
 	return info, err
-}
-
-var errKeptChanging = fmt.Errorf("%w: the namespaces kept changing, and the farm could not keep one version of them: read fewer or smaller values", ErrConflict)
-
-// scanVariable is View.Scan for the functions that return a variable of all namespaces. Their
-// results must fit View.Names, so it does not match patterns again.
-func (v *View) scanVariable(ctx context.Context, key string, read func(*Scan) error) error {
-	var question sync.WaitGroup // the check for loops runs beside the read, and so adds no round trip
-	question.Go(func() { v.warnOfUnfinishedLoop(ctx) })
-	defer question.Wait()
-	fixed := *v
-	fixed.selection = "" // without a selection, Scan keeps the names
-	err := fixed.Scan(ctx, ScanOptions{Variables: []string{key}, Repeatable: true}, read)
-	if errors.Is(err, errMomentLost) { // these functions have no option for pages
-		return errKeptChanging
-	}
-	return err
-}
-
-// eachValue is View.each for a function that reads the variable key. All values belong to one
-// moment. If that is impossible, the error is errKeptChanging.
-func (v *View) eachValue(ctx context.Context, key string, fn func(i int, n *Namespace) error) error {
-	errs := make([]error, len(v.names))
-	err := v.scanVariable(ctx, key, func(s *Scan) error {
-		return s.pass(ctx, passOptions{share: viewReadBytes / 2}, func(r *Row) func() error {
-			errs[r.position] = fn(r.position, r.reader())
-			return func() error { return nil }
-		})
-	})
-	if err != nil {
-		return v.failRead(key, err)
-	}
-	return v.errorOf(errs)
-}
-
-// wholeReadError marks the error of a read that has no results in any namespace.
-type wholeReadError struct{ error }
-
-func (e wholeReadError) Unwrap() error { return e.error }
-
-// failRead returns the error of a read that has failed in all namespaces.
-func (v *View) failRead(key string, err error) error {
-	return v.each(func(_ int, n *Namespace) error {
-		return fmt.Errorf("get %s in %s: %w", key, n.name, wholeReadError{err})
-	})
 }

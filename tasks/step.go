@@ -11,6 +11,10 @@ import (
 	"farm/internal/work/kinds"
 )
 
+// A step runs one task, its part, in each namespace of a view. View.Step checks the options, opens
+// a record of the step in the farm (step_open.go), submits the parts and delivers their results
+// (step_run.go), and then waits for the messages that they have sent (step_messages.go).
+
 // StepOptions configure [View.Step]. All fields are optional.
 type StepOptions struct {
 	// Detach ends the call when the farm has all tasks. The Info of a result then has only the ID,
@@ -77,7 +81,7 @@ type StepReport struct {
 // The report is nil if the step could not begin. The error has a *ViewError if a namespace has
 // failed, and a *NamespaceError for each failed message.
 func (v *View) Step(ctx context.Context, t Task, o StepOptions) (*StepReport, error) {
-	t = v.named(t)
+	t = v.withDefaultID(t)
 	if err := v.checkStep(ctx, &t, &o); err != nil {
 		return nil, err
 	}
@@ -88,15 +92,15 @@ func (v *View) Step(ctx context.Context, t Task, o StepOptions) (*StepReport, er
 	if err != nil {
 		return nil, err
 	}
-	// After the end of ctx, run submits nothing, and the report tells the caller so for each
-	// namespace.
+	// If only ctx has ended, go on: run then submits nothing, and the report tells the caller so
+	// for each namespace.
 	if err := s.open(ctx, v); err != nil && (ctx.Err() == nil || o.Resume != nil) {
 		return nil, err
 	}
 	began := time.Now()
 	s.run(ctx)
 	s.seal(ctx) // tells the farm if some tasks will not come
-	s.notices = append(s.noticesOfSkip(), s.notices...)
+	s.notices = append(s.skipNotices(), s.notices...)
 	s.warnIfOvertaken(ctx, began)
 	s.notices = append(s.notices, s.times.warnings()...)
 	report, err := s.report()
@@ -117,8 +121,10 @@ func (v *View) Step(ctx context.Context, t Task, o StepOptions) (*StepReport, er
 // defaultKeep is the time for which the farm keeps a task without Keep.
 const defaultKeep = 7 * 24 * time.Hour
 
+// expiresEarly reports whether the farm keeps the task for less than the default time.
 func (t *Task) expiresEarly() bool { return t.Keep != 0 && t.Keep < defaultKeep }
 
+// checkStep returns an error if the view, the task and the options cannot make a step.
 func (v *View) checkStep(ctx context.Context, t *Task, o *StepOptions) error {
 	switch {
 	case t.Namespace != "" || t.Unique.Key != "":
@@ -144,7 +150,7 @@ func (v *View) checkStep(ctx context.Context, t *Task, o *StepOptions) error {
 	}
 	// A token with RoleCall cannot read messages. After the method has run, that refusal would look
 	// as if nothing had happened.
-	if _, err := v.c.conn.Do(ctx, &api.Call{Op: &api.Call_ListMessages{ListMessages: &api.ListMessages{}}}, false); err != nil {
+	if _, err := v.c.do(ctx, &api.Call{Op: &api.Call_ListMessages{ListMessages: &api.ListMessages{}}}); err != nil {
 		return fmt.Errorf("ask for messages: %w", err)
 	}
 	return nil

@@ -18,7 +18,8 @@ import (
 type messageChoice int
 
 const (
-	// By default: only in several namespaces, and only if the token may see them.
+	// messagesOfGroups is the default: a step includes its messages only in several namespaces, and
+	// only if the token may see them.
 	messagesOfGroups messageChoice = iota
 	withMessages
 	withoutMessages
@@ -34,27 +35,27 @@ const (
 // it then ends with its tasks. This view refuses such a step instead, and also one with a Keep
 // below 7 days.
 func (v *View) WithMessages() *View {
-	w := *v
-	w.messages = withMessages
-	return &w
+	copied := *v
+	copied.messages = withMessages
+	return &copied
 }
 
 // WithoutMessages returns a view whose steps end with their own tasks, while their messages
 // continue. It suits messages that wait for a later step, and objects that never stop sending. The
 // rounds of a loop always include their messages.
 func (v *View) WithoutMessages() *View {
-	w := *v
-	w.messages = withoutMessages
-	return &w
+	copied := *v
+	copied.messages = withoutMessages
+	return &copied
 }
 
 func (v *View) includesMessages() bool {
 	return v.messages == withMessages || (v.messages == messagesOfGroups && len(v.names) > 1)
 }
 
-// doesWithoutMessages reports whether a step goes on after an error, because its token may not see
+// maySkipMessages reports whether a step goes on after an error, because its token may not see
 // messages.
-func (v *View) doesWithoutMessages(err error) bool {
+func (v *View) maySkipMessages(err error) bool {
 	return v.messages != withMessages && errors.Is(err, ErrDenied)
 }
 
@@ -95,13 +96,15 @@ func (v *View) Messages(ctx context.Context) (Messages, error) {
 // messagesFrom returns the messages of finished tasks. The requests see different moments, but a
 // task without unfinished messages gets no new ones.
 func (c *Client) messagesFrom(ctx context.Context, ids []string) (Messages, error) {
-	return c.listMessages(ctx, ids, false, func(part []string) *api.ListMessages { return &api.ListMessages{Origins: part} })
+	return c.listMessages(ctx, ids, false /* stale */, func(part []string) *api.ListMessages { return &api.ListMessages{Origins: part} })
 }
 
+// listMessages asks for the messages of many namespaces or tasks, with one request for each page of
+// names, and adds up the answers.
 func (c *Client) listMessages(ctx context.Context, names []string, stale bool, request func([]string) *api.ListMessages) (Messages, error) {
 	var all Messages
 	for part := range slices.Chunk(names, maxPage) {
-		r, err := c.conn.Do(ctx, &api.Call{Stale: stale, Op: &api.Call_ListMessages{ListMessages: request(part)}}, false)
+		r, err := c.do(ctx, &api.Call{Stale: stale, Op: &api.Call_ListMessages{ListMessages: request(part)}})
 		if err != nil {
 			return Messages{}, fmt.Errorf("ask for messages: %w", err)
 		}
@@ -129,25 +132,25 @@ func failureOf(noun string, t *api.Task) *NamespaceError {
 
 // senders returns the IDs of the step's tasks that may have sent messages, and reports whether all
 // tasks have succeeded.
-func (s *step) senders() (ids []string, isComplete bool) {
-	isComplete = true
-	for _, p := range s.all {
+func (s *step) senders() (ids []string, allSucceeded bool) {
+	allSucceeded = true
+	for _, part := range s.all {
 		switch {
-		case p.outcome != partChanged:
-			isComplete = false
-		case !p.sentNothing: // sentNothing is false if the task may have sent messages
-			ids = append(ids, p.id)
+		case part.outcome != partChanged:
+			allSucceeded = false
+		case !part.sentNothing: // sentNothing is false if the task may have sent messages
+			ids = append(ids, part.id)
 		}
 	}
-	return ids, isComplete
+	return ids, allSucceeded
 }
 
 // reportMessages waits for the messages of a step, and adds them to its report. Without a sender,
 // it makes no request.
 func (s *step) reportMessages(ctx context.Context, v *View, report *StepReport) (err error) {
-	ids, isComplete := s.senders()
-	report.Messages, err = s.awaitMessages(ctx, ids, isComplete)
-	if v.doesWithoutMessages(err) {
+	ids, allSucceeded := s.senders()
+	report.Messages, err = s.awaitMessages(ctx, ids, allSucceeded)
+	if v.maySkipMessages(err) {
 		if s.times.sender != "" { // a task has sent messages
 			const text = "step %s has not waited for its messages, because its token may not see messages"
 			report.Notices = append(report.Notices, fmt.Sprintf(text, report.ID))
@@ -163,23 +166,23 @@ func (s *step) reportMessages(ctx context.Context, v *View, report *StepReport) 
 
 // awaitMessages waits for the end of the messages of some tasks. With an error, it returns their
 // last known state.
-func (s *step) awaitMessages(ctx context.Context, ids []string, isComplete bool) (last Messages, err error) {
+func (s *step) awaitMessages(ctx context.Context, ids []string, allSucceeded bool) (last Messages, err error) {
 	began := time.Now()
-	wait := messageWait{step: s.task.ID, began: began, active: began}
-	for ; ; pause(ctx, began) {
-		now, err := s.c.messagesFrom(ctx, ids)
+	wait := messageWait{step: s.task.ID, began: began, lastRunnable: began}
+	for ; ; pollPause(ctx, began) {
+		current, err := s.c.messagesFrom(ctx, ids)
 		if err != nil {
 			return last, err
 		}
 		// A message can wait for a namespace in which the step has failed, and would then hide that
 		// failure for ever.
-		if now.Due == 0 || !isComplete {
-			return now, nil
+		if current.Due == 0 || !allSucceeded {
+			return current, nil
 		}
-		last = now
-		s.progress(0, now)
-		if text := wait.remark(now, time.Now()); text != "" {
-			tellOrWarn(ctx, "%s; --messages=false (WithoutMessages) waits only for the parts", text)
+		last = current
+		s.reportProgress(0, current)
+		if text := wait.nextNotice(current, time.Now()); text != "" {
+			warnUser(ctx, "%s; --messages=false (WithoutMessages) waits only for the parts", text)
 		}
 	}
 }
@@ -193,18 +196,21 @@ const (
 // messageWait follows the messages of a step after the end of its parts.
 type messageWait struct {
 	step                  string
-	began, active         time.Time // the second is the last moment at which a message could run
+	began                 time.Time
+	lastRunnable          time.Time // the last moment at which a message could run
 	toldBlocked, toldLong bool
 }
 
-// remark returns a reason for the wait that the user has not heard yet, or "".
-func (w *messageWait) remark(m Messages, now time.Time) string {
+// nextNotice returns a reason for the wait that the user has not heard yet, or "".
+func (w *messageWait) nextNotice(m Messages, now time.Time) string {
 	if m.blocked < m.Due {
-		w.active = now
+		w.lastRunnable = now
+	}
+	if w.toldBlocked { // nothing further to tell
+		return ""
 	}
 	switch {
-	case w.toldBlocked: // nothing further to tell
-	case now.Sub(w.active) >= blockedGracePeriod:
+	case now.Sub(w.lastRunnable) >= blockedGracePeriod:
 		w.toldBlocked = true
 		return fmt.Sprintf("all remaining messages of step %s (%d) wait in farm.Wait, so the step ends only after other work has released them", w.step, m.Due)
 	case !w.toldLong && now.Sub(w.began) >= messageGracePeriod:
@@ -217,7 +223,7 @@ func (w *messageWait) remark(m Messages, now time.Time) string {
 // messagesWithFiles returns all messages for which a request with FilesOfStep or FilesOfPart asks.
 func (c *Client) messagesWithFiles(ctx context.Context, q *api.ListMessages) (list []*Info, err error) {
 	for {
-		r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ListMessages{ListMessages: q}}, false)
+		r, err := c.do(ctx, &api.Call{Op: &api.Call_ListMessages{ListMessages: q}})
 		if err != nil {
 			return nil, fmt.Errorf("ask for the files of messages: %w", err)
 		}
@@ -241,7 +247,7 @@ func (c *Client) saveFilesOfMessages(ctx context.Context, t *api.Task, dir strin
 	}
 	messages, err := c.messagesWithFiles(ctx, &api.ListMessages{FilesOfPart: t.Id})
 	for _, m := range messages {
-		if goesOnAfter(err) && m.CreatedBytes > 0 {
+		if canSaveMoreAfter(err) && m.CreatedBytes > 0 {
 			err = cmp.Or(c.SaveFiles(ctx, m.ID, dir), err)
 		}
 	}

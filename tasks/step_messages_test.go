@@ -8,7 +8,7 @@ import (
 
 func TestStepExplainsItsWaitOnce(t *testing.T) {
 	began := time.Unix(0, 0)
-	w := messageWait{step: "s", began: began, active: began}
+	w := messageWait{step: "s", began: began, lastRunnable: began}
 	for _, c := range []struct {
 		at           time.Duration
 		due, blocked int
@@ -21,7 +21,7 @@ func TestStepExplainsItsWaitOnce(t *testing.T) {
 		{at: 3 * messageGracePeriod, due: 2, blocked: 2, want: "farm.Wait"},
 		{at: 4 * messageGracePeriod, due: 2, blocked: 2},
 	} {
-		got := w.remark(Messages{Due: c.due, blocked: c.blocked}, began.Add(c.at))
+		got := w.nextNotice(Messages{Due: c.due, blocked: c.blocked}, began.Add(c.at))
 		if !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
 			t.Errorf("after %v, the remark is %q, want %q", c.at, got, c.want)
 		}

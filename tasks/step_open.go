@@ -57,7 +57,7 @@ func openStepCall(q *api.OpenStep) *api.Call { return &api.Call{Op: &api.Call_Op
 // the parts can share a log entry.
 func (s *step) openNew(ctx context.Context, q *api.OpenStep) error {
 	s.opening = &opening{answered: make(chan struct{})}
-	_, err := s.c.conn.Start(ctx, openStepCall(q), false, func(_ *api.Reply, err error) {
+	_, err := s.c.conn.Start(ctx, openStepCall(q), false /* long */, func(_ *api.Reply, err error) {
 		s.opening.err = err
 		close(s.opening.answered)
 	})
@@ -70,7 +70,7 @@ func (s *step) submitPart(ctx context.Context, t *Task, msg *api.Submit) (*api.R
 	if s.isRecorded {
 		msg.Step = s.task.ID
 	}
-	r, err := s.c.doTask(ctx, t, msg, conn.SubmitCall(ctx, msg))
+	r, err := s.c.sendSubmission(ctx, t, msg, conn.SubmitCall(ctx, msg))
 	if s.opening == nil || !errors.Is(err, ErrNotFound) {
 		return r, err
 	}
@@ -85,7 +85,7 @@ func (s *step) submitPart(ctx context.Context, t *Task, msg *api.Submit) (*api.R
 	} else if s.opening.err != nil {
 		return nil, s.opening.err
 	}
-	return s.c.doTask(ctx, t, msg, conn.SubmitCall(ctx, msg))
+	return s.c.sendSubmission(ctx, t, msg, conn.SubmitCall(ctx, msg))
 }
 
 // refusesRecord reports whether a step must do without a record: its token has RoleCall, or does
@@ -94,7 +94,7 @@ func refusesRecord(err error) bool { return errors.Is(err, ErrDenied) || errors.
 
 // openNamed opens a step that may exist.
 func (s *step) openNamed(ctx context.Context, v *View, q *api.OpenStep) error {
-	r, err := s.c.conn.Do(ctx, openStepCall(q), false)
+	r, err := s.c.do(ctx, openStepCall(q))
 	switch {
 	case refusesRecord(err):
 		return s.beginUnrecorded(ctx, v)
@@ -107,7 +107,7 @@ func (s *step) openNamed(ctx context.Context, v *View, q *api.OpenStep) error {
 	case err != nil:
 		return v.failEach(err)
 	}
-	s.follow(r.GetStep())
+	s.adoptRecord(r.GetStep())
 	return nil
 }
 
@@ -131,18 +131,18 @@ func replayRefusal(err error) *ReplayError {
 
 // resume opens a step again, after it has checked that Resume leaves out no failed namespace.
 func (s *step) resume(ctx context.Context, v *View, q *api.OpenStep) error {
-	x, err := s.c.findStep(ctx, q.Id, true)
+	record, err := s.c.findStep(ctx, q.Id, true /* details */)
 	switch {
 	case err != nil && !refusesRecord(err):
 		return err
-	case x == nil && len(s.parts) == len(s.all): // no record, and Resume names all namespaces
+	case record == nil && len(s.parts) == len(s.all): // no record, and Resume names all namespaces
 		return s.openNamed(ctx, v, q)
-	case x == nil && err == nil: // the record has expired
+	case record == nil && err == nil: // the record has expired
 		return s.resumeFromReceipts(ctx, v, q)
-	case x == nil: // the token may not have a record
+	case record == nil: // the token may not have a record
 		return s.beginUnrecorded(ctx, v)
-	case !x.Undone && x.Rounds == 0: // the farm itself checks an undone step or a loop
-		s.follow(x)
+	case !record.Undone && record.Rounds == 0: // the farm itself checks an undone step or a loop
+		s.adoptRecord(record)
 		if err := s.checkEarlierTasks(ctx, v); err != nil {
 			return err
 		}
@@ -154,11 +154,12 @@ func (s *step) resume(ctx context.Context, v *View, q *api.OpenStep) error {
 // has succeeded. A request without Resume reads them: it restores the record, or its refusal names
 // the missing parts.
 func (s *step) resumeFromReceipts(ctx context.Context, v *View, q *api.OpenStep) error {
-	r, err := s.c.conn.Do(ctx, openStepCall(&api.OpenStep{Id: q.Id, Namespaces: q.Namespaces, Messages: len(s.all) == 1, Details: true}), false)
+	withoutResume := &api.OpenStep{Id: q.Id, Namespaces: q.Namespaces, Messages: len(s.all) == 1, Details: true}
+	r, err := s.c.do(ctx, openStepCall(withoutResume))
 	if refusal := replayRefusal(err); refusal != nil {
-		for _, p := range s.all {
+		for _, part := range s.all {
 			// Resume leaves out a namespace in which the step has not succeeded.
-			if p.outcome == partChanged && slices.Contains(refusal.Resume, p.namespace) {
+			if part.isLeftOut() && slices.Contains(refusal.Resume, part.namespace) {
 				return err
 			}
 		}
@@ -168,7 +169,7 @@ func (s *step) resumeFromReceipts(ctx context.Context, v *View, q *api.OpenStep)
 	if r.GetStep().GetId() == "" { // the parts report the error, if there is one
 		return s.beginUnrecorded(ctx, v)
 	}
-	s.follow(r.GetStep())
+	s.adoptRecord(r.GetStep())
 	if err := s.checkEarlierTasks(ctx, v); err != nil {
 		_, _ = s.c.changeStep(ctx, q.Id, api.ChangeStep_SEAL) // otherwise the farm stops waiting for its parts after a minute
 		return err
@@ -176,10 +177,11 @@ func (s *step) resumeFromReceipts(ctx context.Context, v *View, q *api.OpenStep)
 	return s.reopen(ctx, v, q)
 }
 
-// reopen sends the request of a resumed step.
+// reopen sends the request of a resumed step. If the step includes its messages, the request has
+// the task, whose program and options the failed messages get for their next run.
 func (s *step) reopen(ctx context.Context, v *View, q *api.OpenStep) error {
 	if !v.includesMessages() {
-		r, err := s.c.conn.Do(ctx, openStepCall(q), false)
+		r, err := s.c.do(ctx, openStepCall(q))
 		s.takeIDs(r.GetStep())
 		return err
 	}
@@ -187,32 +189,33 @@ func (s *step) reopen(ctx context.Context, v *View, q *api.OpenStep) error {
 	if t.Source == "" && t.Call == "" { // Prepare supplies the code, which messages do not need
 		t.Source, t.Program = "0", nil // a cell that does nothing
 	}
-	x, err := s.c.openWithTask(ctx, q, t)
-	s.takeIDs(x)
+	record, err := s.c.openWithTask(ctx, q, t)
+	s.takeIDs(record)
 	return err
 }
 
 // openWithTask sends a request with a task, its program and its files.
-func (c *Client) openWithTask(ctx context.Context, q *api.OpenStep, t Task) (x *api.Step, err error) {
+func (c *Client) openWithTask(ctx context.Context, q *api.OpenStep, t Task) (record *api.Step, err error) {
 	t.Namespace = q.Namespaces[0]
-	if q.Task, err = t.request(false); err != nil {
+	if q.Task, err = t.request(false /* wait */); err != nil {
 		return nil, err
 	}
-	r, err := c.doTask(ctx, &t, q.Task, openStepCall(q))
+	r, err := c.sendSubmission(ctx, &t, q.Task, openStepCall(q))
 	return r.GetStep(), err
 }
 
-// follow takes the IDs of the tasks from the record, and notes what earlier calls have done.
-func (s *step) follow(x *api.Step) {
+// adoptRecord takes the IDs of the tasks from the record, and marks the parts that have succeeded
+// in earlier calls.
+func (s *step) adoptRecord(record *api.Step) {
 	s.isRecorded = true
-	s.isRepeated = len(x.Succeeded) > 0 && x.RanAt == 0 // RanAt is 0 if the step has no receipts
-	s.takeIDs(x)
-	for _, position := range x.Succeeded {
-		if int(position) < len(s.all) && s.all[position].namespace == x.Namespaces[position] {
-			s.all[position].ranAt = cmp.Or(x.RanAt, x.Began)
-		} else if x.Tasks[position] == s.task.ID && len(s.all) == 1 {
+	s.isRepeated = len(record.Succeeded) > 0 && record.RanAt == 0 // RanAt is 0 if the step has no receipts
+	s.takeIDs(record)
+	for _, position := range record.Succeeded {
+		if int(position) < len(s.all) && s.all[position].namespace == record.Namespaces[position] {
+			s.all[position].ranAt = cmp.Or(record.RanAt, record.Began)
+		} else if record.Tasks[position] == s.task.ID && len(s.all) == 1 {
 			// The step began as a single task with its own ID, and its view has grown since.
-			s.all[0].ranAt = cmp.Or(x.RanAt, x.Began)
+			s.all[0].ranAt = cmp.Or(record.RanAt, record.Began)
 		}
 	}
 }
@@ -220,11 +223,14 @@ func (s *step) follow(x *api.Step) {
 // takeIDs gives the ID of the step itself to the part whose task has that ID in the record. A step
 // that began in one namespace has such a task. All other IDs follow from their positions. The
 // record can be nil.
-func (s *step) takeIDs(x *api.Step) {
-	alone := slices.Index(x.GetTasks(), s.task.ID)
-	for _, p := range s.all {
-		if alone >= 0 && p.namespace == x.Namespaces[alone] {
-			p.id = s.task.ID
+func (s *step) takeIDs(record *api.Step) {
+	position := slices.Index(record.GetTasks(), s.task.ID)
+	if position < 0 {
+		return
+	}
+	for _, part := range s.all {
+		if part.namespace == record.Namespaces[position] {
+			part.id = s.task.ID
 		}
 	}
 }
@@ -242,38 +248,40 @@ func (s *step) warnIfOvertaken(ctx context.Context, began time.Time) {
 	if !s.isRecorded || !isLate {
 		return
 	}
-	x, _ := s.c.findStep(ctx, s.task.ID, true) // the results of the parts report a farm that does not answer
-	if len(x.GetOvertaken()) > 0 && x.RanAt == 0 {
+	record, _ := s.c.findStep(ctx, s.task.ID, true /* details */) // the results of the parts report a farm that does not answer
+	if len(record.GetOvertaken()) > 0 && record.RanAt == 0 {
 		s.notices = append(s.notices, fmt.Sprintf("warning: in %s, messages of step %s have run before the step's own task, which sees their changes",
-			someNamespaces(x, x.Overtaken), x.Id))
+			someNamespaces(record, record.Overtaken), record.Id))
 	}
 }
 
 // someNamespaces names the first namespaces at some positions of a step, and counts the others.
-func someNamespaces(x *api.Step, positions []uint32) string {
+func someNamespaces(record *api.Step, positions []uint32) string {
 	names := make([]string, len(positions))
 	for i, position := range positions {
-		names[i] = x.Namespaces[position]
+		names[i] = record.Namespaces[position]
 	}
 	return warning.SomeNames(names)
 }
 
-// seal tells the farm if some parts will not come, because messages wait for them.
+// seal tells the farm if the submissions of some parts have failed, so that the messages of the
+// step stop waiting for these parts.
 func (s *step) seal(ctx context.Context) {
-	mayLackPart := func(p *stepPart) bool {
-		_, hasEnded := errors.AsType[*TaskError](p.err)
-		return p.err != nil && !hasEnded && !errors.Is(p.err, ErrUnavailable)
+	mayLackPart := func(part *stepPart) bool {
+		_, hasEnded := errors.AsType[*TaskError](part.err)
+		return part.err != nil && !hasEnded && !errors.Is(part.err, ErrUnavailable)
 	}
 	if !s.isRecorded || !slices.ContainsFunc(s.parts, mayLackPart) {
 		return
 	}
-	late, done := context.WithTimeout(context.WithoutCancel(ctx), sealTime)
-	defer done()
-	_, _ = s.c.changeStep(late, s.task.ID, api.ChangeStep_SEAL) // otherwise the farm stops waiting after a minute
+	sealCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), sealTime)
+	defer cancel()
+	_, _ = s.c.changeStep(sealCtx, s.task.ID, api.ChangeStep_SEAL) // otherwise the farm stops waiting after a minute
 }
 
-// tellOfInterruption lets the same command run the parts again that this call is about to cancel.
-func (s *step) tellOfInterruption(ctx context.Context) {
+// reportInterruption tells the farm that this call is about to cancel its parts, so that a repeated
+// call with the same ID runs them again.
+func (s *step) reportInterruption(ctx context.Context) {
 	if !s.isRecorded || !s.mayExist {
 		return
 	}
@@ -281,17 +289,17 @@ func (s *step) tellOfInterruption(ctx context.Context) {
 }
 
 func (c *Client) changeStep(ctx context.Context, id string, change api.ChangeStep_Change) (*api.Step, error) {
-	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ChangeStep{ChangeStep: &api.ChangeStep{Id: id, Change: change}}}, false)
+	r, err := c.do(ctx, &api.Call{Op: &api.Call_ChangeStep{ChangeStep: &api.ChangeStep{Id: id, Change: change}}})
 	return r.GetStep(), err
 }
 
 // findStep returns the record of a step, or nil if there is none.
-func (c *Client) findStep(ctx context.Context, id string, details bool) (x *api.Step, err error) {
-	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_GetStep{GetStep: &api.GetStep{Id: id, Details: details}}}, false)
+func (c *Client) findStep(ctx context.Context, id string, details bool) (record *api.Step, err error) {
+	r, err := c.do(ctx, &api.Call{Op: &api.Call_GetStep{GetStep: &api.GetStep{Id: id, Details: details}}})
 	if r.GetStep().GetId() != "" {
-		x = r.GetStep()
+		record = r.GetStep()
 	}
-	return x, err
+	return record, err
 }
 
 // checkEarlierTasks returns a *ViewError with the results of checkEarlierTask, or nil.
@@ -302,30 +310,31 @@ func (s *step) checkEarlierTasks(ctx context.Context, v *View) error {
 // checkEarlierTask returns an error if the positions in the view have moved, which would give a
 // namespace a second task. It also returns one if Resume leaves out a part whose task has not
 // succeeded. A missing task passes if a short Keep can have let it expire.
-func (s *step) checkEarlierTask(ctx context.Context, p *stepPart) error {
-	isLeftOut := p.outcome == partChanged // newStep marks the parts that Resume leaves out as changed
-	t, err := s.c.findTask(ctx, p.id)
+func (s *step) checkEarlierTask(ctx context.Context, part *stepPart) error {
+	isLeftOut := part.isLeftOut()
+	t, err := s.c.findTask(ctx, part.id)
 	switch {
 	case err != nil:
 		return err
-	case t == nil && isLeftOut && p.ranAt == 0 && !s.task.expiresEarly():
+	case t == nil && isLeftOut && part.ranAt == 0 && !s.task.expiresEarly():
 		return fmt.Errorf("%w: there is no task %s: check the ID of the step, or add the namespace to --resume (Resume) "+
-			"if the step has not run there", ErrNotFound, p.id)
+			"if the step has not run there", ErrNotFound, part.id)
 	case t == nil: // the task does not exist yet, or has expired
-	case t.Namespace != p.namespace:
+		return nil
+	case t.Namespace != part.namespace:
 		return fmt.Errorf("%w: %s, but belongs to %s: name the namespaces as the step did, and %s",
-			ErrConflict, warning.ExistingID("task", p.id, t.State), t.Namespace, warning.AnotherID)
+			ErrConflict, warning.ExistingID("task", part.id, t.State), t.Namespace, warning.AnotherID)
 	case isLeftOut && State(t.State) != Succeeded:
 		return fmt.Errorf("%w: the step has not succeeded here either: add the namespace to --resume (Resume)", ErrInvalid)
 	case State(t.State) == Succeeded:
-		p.ranAt, p.earlierOrder = cmp.Or(t.RanAt, t.Finished), t.Order
+		part.ranAt, part.earlierOrder = cmp.Or(t.RanAt, t.Finished), t.Order
 	}
 	return nil
 }
 
 // findTask returns a task without its large result, or nil if there is none.
 func (c *Client) findTask(ctx context.Context, id string) (*api.Task, error) {
-	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_GetTask{GetTask: &api.GetTask{Id: id}}}, false)
+	r, err := c.do(ctx, &api.Call{Op: &api.Call_GetTask{GetTask: &api.GetTask{Id: id}}})
 	if errors.Is(err, ErrNotFound) {
 		return nil, nil
 	}

@@ -15,25 +15,25 @@ type partTimes struct {
 }
 
 // add takes the outcome of a part, which can be nil.
-func (c *partTimes) add(part *Info, delay time.Duration) {
+func (t *partTimes) add(part *Info, delay time.Duration) {
 	if part == nil || part.State != Succeeded {
 		return
 	}
-	if due := part.Submitted.Add(delay); due.After(c.lastDue) {
-		c.lastDue, c.lastNamespace = due, part.Namespace
+	if due := part.Submitted.Add(delay); due.After(t.lastDue) {
+		t.lastDue, t.lastNamespace = due, part.Namespace
 	}
-	isFirst := c.sender == "" || part.Finished.Before(c.firstSent)
+	isFirst := t.sender == "" || part.Finished.Before(t.firstSent)
 	if part.sentUnordered && isFirst { // sentUnordered: the farm has not held its messages back
-		c.firstSent, c.sender = part.Finished, part.Namespace
+		t.firstSent, t.sender = part.Finished, part.Namespace
 	}
 }
 
 // warnings returns a notice if a part has sent messages before the last part was due.
-func (c *partTimes) warnings() []string {
-	if c.sender == "" || c.sender == c.lastNamespace || c.firstSent.After(c.lastDue) {
+func (t *partTimes) warnings() []string {
+	if t.sender == "" || t.sender == t.lastNamespace || t.firstSent.After(t.lastDue) {
 		return nil
 	}
 	const text = "warning: %s has sent messages before the step reached %s, so a task may have seen messages of its own step; " +
 		"the farm cannot prevent that in a job, with the role call, or in a step that a single task or an earlier release has begun"
-	return []string{fmt.Sprintf(text, c.sender, c.lastNamespace)}
+	return []string{fmt.Sprintf(text, t.sender, t.lastNamespace)}
 }

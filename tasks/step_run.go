@@ -13,15 +13,16 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"farm/internal/work/group"
+	"farm/internal/work/warning"
 )
 
 // Limits of a step.
 const (
-	stepParallel  = 256      // submissions on their way, and separately tasks for whose results the client waits
-	maxHeldBytes  = 64 << 20 // results that wait for those of earlier namespaces; beyond it, the client asks for no further ones
-	cancelTime    = 5 * time.Second
-	sealTime      = time.Second          // limits the report of missing parts to the farm
-	cancelTimePer = 2 * time.Millisecond // adds to cancelTime for each task
+	stepParallel      = 256                  // submissions on their way, and separately tasks for whose results the client waits
+	maxHeldBytes      = 64 << 20             // results that wait for those of earlier namespaces; beyond it, the client asks for no further ones
+	cancelTime        = 5 * time.Second      // limits the cancellation after the context has ended
+	sealTime          = time.Second          // limits the report of missing parts to the farm
+	cancelTimePerTask = 2 * time.Millisecond // adds to cancelTime for each task
 )
 
 // step is one call of View.Step. It runs one task in each namespace of a view, and gives the
@@ -52,35 +53,40 @@ type step struct {
 	notices    []string
 	times      partTimes
 
-	roomTurn chan struct{} // has a token while a refused submission tries again
-	isPaced  bool          // the tasks have deadlines, so only a few are submitted at a time
-	isSlow   atomic.Bool   // a submission has waited in vain for credit, so later ones do not wait
+	roomTurn       chan struct{} // has a token while a refused submission tries again
+	isPaced        bool          // the tasks have deadlines, so only a few are submitted at a time
+	creditTimedOut atomic.Bool   // a submission has waited in vain for credit, so later ones do not wait
 
-	mu      sync.Mutex
-	drained sync.Cond // wakes awaitCaller when held changes
-	held    int       // bytes of the results that the caller has not received
-	ended   int       // parts that StepOptions.Progress has counted
+	mu        sync.Mutex
+	drained   sync.Cond // wakes awaitCaller when heldBytes changes
+	heldBytes int       // bytes of the results that the caller has not received
+	ended     int       // parts that StepOptions.Progress has counted
 }
 
 // stepPart is the part of a step in one namespace.
 type stepPart struct {
 	namespace, id string
 	reader        func() // waits for its result
-	// True from the start of a run until the first of startReader and endSubmission.
+	// handover is true from the start of step.run until startReader or endSubmission is called. It
+	// tells each of them whether the other has come first.
 	handover     atomic.Bool
-	read         chan struct{} // closed when its reader has ended
+	readerDone   chan struct{} // closed when its reader has ended
 	mayBeLive    atomic.Bool   // the farm may have its task, unfinished
 	ranAt        int64         // when an earlier call has run its task with success, or 0
 	earlierOrder uint64        // Info.Order of that task, if the step has no record
 	sentNothing  bool          // as in Info; deliver sets it
 
 	// These fields need no lock. The submission uses them first, then the reader until it closes
-	// read, and then the goroutine that has called collect.
+	// readerDone, and then the goroutine that has called collect.
 	outcome partOutcome
 	decided bool // info and err are its result, and not just the end of a context
 	info    *Info
 	err     error
 }
+
+// isLeftOut reports whether StepOptions.Resume leaves the part out. It is valid only before the
+// submissions, when no other part counts as changed.
+func (p *stepPart) isLeftOut() bool { return p.outcome == partChanged }
 
 // startReader lets a reader run after the submission. Most submissions wait for their result, so a
 // second goroutine would only wait for the first. Therefore the reader takes over the goroutine of
@@ -122,13 +128,13 @@ func newStep(v *View, t Task, o StepOptions) (*step, error) {
 		}
 	}
 	for i, name := range v.names {
-		p := &stepPart{namespace: name, id: group.TaskID(s.task.ID, i)}
-		s.all = append(s.all, p)
+		part := &stepPart{namespace: name, id: group.TaskID(s.task.ID, i)}
+		s.all = append(s.all, part)
 		if o.Resume != nil && !resumed[name] {
-			p.outcome = partChanged // Resume leaves it out, so an earlier call must have changed it
+			part.outcome = partChanged // Resume leaves it out, so an earlier call must have changed it
 			continue
 		}
-		s.parts = append(s.parts, p)
+		s.parts = append(s.parts, part)
 	}
 	if len(s.parts) < len(resumed) {
 		return nil, fmt.Errorf("%w: --resume (Resume) names a namespace outside the step", ErrInvalid)
@@ -139,25 +145,25 @@ func newStep(v *View, t Task, o StepOptions) (*step, error) {
 // run submits the tasks, and delivers a result or an error for each part. If ctx ends first, the
 // submitted tasks continue in the farm, unless StepOptions.Cancel is set.
 func (s *step) run(ctx context.Context) {
-	s.progress(0, Messages{})
-	work, stop := context.WithCancelCause(ctx)
+	s.reportProgress(0, Messages{})
+	workCtx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	for _, p := range s.parts {
-		p.handover.Store(true)
+	for _, part := range s.parts {
+		part.handover.Store(true)
 	}
-	go s.submitAll(work, stop)
-	undelivered := s.collect(s.parts, func(p *stepPart) {
-		if !p.decided && p.err == nil { // the submission has not brought the result
-			info, err := s.c.Wait(work, p.id)
-			s.recordAnswer(work, p, info, err)
+	go s.submitAll(workCtx, stop)
+	undelivered := s.collect(s.parts, func(part *stepPart) {
+		if !part.decided && part.err == nil { // the submission has not brought the result
+			info, err := s.c.Wait(workCtx, part.id)
+			s.recordAnswer(workCtx, part, info, err)
 			stopIfUnavailable(stop, err)
 		}
 	})
 	if len(undelivered) > 0 && s.options.Cancel && ctx.Err() != nil {
 		undelivered = s.cancel(ctx, undelivered)
 	}
-	for _, p := range undelivered {
-		s.deliver(p)
+	for _, part := range undelivered {
+		s.deliver(part)
 	}
 }
 
@@ -169,8 +175,8 @@ func stopIfUnavailable(stop context.CancelCauseFunc, err error) {
 	}
 }
 
-// readers returns the number of tasks for which the client waits at once.
-func (s *step) readers() int {
+// maxReaders returns the number of tasks for which the client waits at once.
+func (s *step) maxReaders() int {
 	if s.task.expiresEarly() { // a result could expire before its turn
 		return MaxView
 	}
@@ -182,31 +188,31 @@ func (s *step) readers() int {
 // user interrupts a step in a, b and c while only b still runs, collect delivers a and returns b
 // and c.
 func (s *step) collect(parts []*stepPart, read func(*stepPart)) (undelivered []*stepPart) {
-	for _, p := range parts {
-		p.read = make(chan struct{})
+	for _, part := range parts {
+		part.readerDone = make(chan struct{})
 	}
 	go func() {
-		turns := make(chan struct{}, s.readers())
-		for _, p := range parts {
+		turns := make(chan struct{}, s.maxReaders())
+		for _, part := range parts {
 			s.awaitCaller()
 			turns <- struct{}{}
-			p.startReader(func() {
-				read(p)
-				s.hold(p.info.size())
-				close(p.read)
+			part.startReader(func() {
+				read(part)
+				s.addHeldBytes(part.info.size())
+				close(part.readerDone)
 				<-turns
 			})
 		}
 	}()
-	for _, p := range parts {
-		<-p.read
-		size := p.info.size()
-		if p.decided && len(undelivered) == 0 {
-			s.deliver(p)
+	for _, part := range parts {
+		<-part.readerDone
+		size := part.info.size()
+		if part.decided && len(undelivered) == 0 {
+			s.deliver(part)
 		} else {
-			undelivered = append(undelivered, p)
+			undelivered = append(undelivered, part)
 		}
-		s.hold(-size)
+		s.addHeldBytes(-size)
 	}
 	return undelivered
 }
@@ -216,15 +222,15 @@ func (s *step) collect(parts []*stepPart, read func(*stepPart)) (undelivered []*
 func (s *step) awaitCaller() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for s.held > maxHeldBytes {
+	for s.heldBytes > maxHeldBytes {
 		s.drained.Wait()
 	}
 }
 
-func (s *step) hold(bytes int) {
+func (s *step) addHeldBytes(bytes int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.held += bytes
+	s.heldBytes += bytes
 	s.drained.Signal()
 }
 
@@ -244,26 +250,28 @@ func (i *Info) size() int {
 // ended because ctx has, the task may still run, and the part stays undecided. In a step that the
 // user has named, even a task that this call has not sent can exist from an earlier call, so its
 // outcome is unknown.
-func (s *step) recordAnswer(ctx context.Context, p *stepPart, info *Info, err error) {
-	p.info, p.err = info, err
+func (s *step) recordAnswer(ctx context.Context, part *stepPart, info *Info, err error) {
+	part.info, part.err = info, err
 	switch {
 	case info == nil && ctx.Err() != nil:
 		if s.mayExist {
-			p.outcome = partUnknown
+			part.outcome = partUnknown
 		}
 		return
-	case info == nil: // an error without a task leaves the outcome as it is
+	case info == nil:
+		// An error without a task leaves the outcome as it is.
 	case info.State == Succeeded:
-		p.outcome = partChanged
+		part.outcome = partChanged
 	case info.State.Final():
-		p.outcome = partUnchanged
+		part.outcome = partUnchanged
 	}
-	p.decided = true
-	p.mayBeLive.Store(false)
-	s.progress(1, Messages{})
+	part.decided = true
+	part.mayBeLive.Store(false)
+	s.reportProgress(1, Messages{})
 }
 
-func (s *step) progress(ended int, messages Messages) {
+// reportProgress counts further ended parts, and calls StepOptions.Progress.
+func (s *step) reportProgress(ended int, messages Messages) {
 	if s.options.Progress == nil {
 		return
 	}
@@ -273,14 +281,15 @@ func (s *step) progress(ended int, messages Messages) {
 	s.options.Progress(s.ended, len(s.parts), messages.Due, len(messages.Failed))
 }
 
-func (s *step) deliver(p *stepPart) {
-	p.confirmSkip()
-	s.times.add(p.info, s.task.Delay)
-	p.sentNothing = p.info != nil && p.info.sentNothing
+// deliver passes the result of a part to the caller, and keeps only what the report needs.
+func (s *step) deliver(part *stepPart) {
+	part.confirmSkip()
+	s.times.add(part.info, s.task.Delay)
+	part.sentNothing = part.info != nil && part.info.sentNothing
 	if s.options.Result != nil {
-		s.options.Result(p.namespace, p.info, p.err)
+		s.options.Result(part.namespace, part.info, part.err)
 	}
-	p.info = nil
+	part.info = nil
 }
 
 // cancel cancels the tasks of the undecided parts after ctx has ended. A running task can succeed
@@ -290,43 +299,43 @@ func (s *step) deliver(p *stepPart) {
 // A task that the farm does not know has changed nothing. With a short Keep, however, it may have
 // succeeded and expired, so its outcome stays unknown.
 func (s *step) cancel(ctx context.Context, parts []*stepPart) (undelivered []*stepPart) {
-	late, done := context.WithTimeout(context.WithoutCancel(ctx), cancelTime+time.Duration(len(parts))*cancelTimePer)
-	defer done()
-	s.tellOfInterruption(late)
+	cancelCtx, stop := context.WithTimeout(context.WithoutCancel(ctx), cancelTime+time.Duration(len(parts))*cancelTimePerTask)
+	defer stop()
+	s.reportInterruption(cancelCtx)
 	var calls errgroup.Group
 	calls.SetLimit(stepParallel)
-	for _, p := range slices.Backward(parts) { // in the other order, later tasks would take the freed slots
+	for _, part := range slices.Backward(parts) { // in the other order, later tasks would take the freed slots
 		// A part that was never submitted needs no cancellation.
-		p.decided = p.decided || p.outcome == partUnchanged
-		if p.decided {
+		part.decided = part.decided || part.outcome == partUnchanged
+		if part.decided {
 			continue
 		}
 		calls.Go(func() error {
-			if _, err := s.c.Cancel(late, p.id); errors.Is(err, ErrNotFound) && !s.task.expiresEarly() {
-				p.outcome, p.decided = partUnchanged, true
+			if _, err := s.c.Cancel(cancelCtx, part.id); errors.Is(err, ErrNotFound) && !s.task.expiresEarly() {
+				part.outcome, part.decided = partUnchanged, true
 			}
 			return nil
 		})
 	}
 	_ = calls.Wait() // its functions return no errors
-	return s.collect(parts, func(p *stepPart) {
-		if p.decided {
+	return s.collect(parts, func(part *stepPart) {
+		if part.decided {
 			return
 		}
-		if info, err := s.c.Wait(late, p.id); info != nil {
-			s.recordAnswer(late, p, info, err)
+		if info, err := s.c.Wait(cancelCtx, part.id); info != nil {
+			s.recordAnswer(cancelCtx, part, info, err)
 		}
 	})
 }
 
 // report returns the report of a step that has run, and a *ViewError if parts have failed.
 func (s *step) report() (*StepReport, error) {
-	var names [partChanged + 1][]string
+	var names [partChanged + 1][]string // the namespaces with each outcome
 	var failed []*NamespaceError
-	for _, p := range s.all {
-		names[p.outcome] = append(names[p.outcome], p.namespace)
-		if p.err != nil {
-			failed = append(failed, &NamespaceError{p.namespace, p.err})
+	for _, part := range s.all {
+		names[part.outcome] = append(names[part.outcome], part.namespace)
+		if part.err != nil {
+			failed = append(failed, &NamespaceError{part.namespace, part.err})
 		}
 	}
 	r := &StepReport{ID: s.task.ID, Changed: names[partChanged], Unchanged: names[partUnchanged], Unknown: names[partUnknown], Notices: s.notices}
@@ -334,4 +343,37 @@ func (s *step) report() (*StepReport, error) {
 		return r, &ViewError{failed, len(s.all)}
 	}
 	return r, nil
+}
+
+// confirmSkip corrects ranAt, now that the result of the task is known. ranAt stays above 0 only if
+// an earlier call has really run the task, so that this call has skipped it.
+func (p *stepPart) confirmSkip() {
+	switch info := p.info; {
+	case info == nil, info.State != Succeeded:
+		p.ranAt = 0
+	case !info.RanAt.IsZero(): // the result comes from a receipt
+		p.ranAt = info.RanAt.UnixNano()
+	case p.earlierOrder != 0 && info.Order != 0 && info.Order != p.earlierOrder:
+		// A removal has freed the ID, and the task has run anew.
+		p.ranAt = 0
+	}
+}
+
+// skipNotices returns the line that names the namespaces in which a step was skipped, or nil.
+func (s *step) skipNotices() []string {
+	var skipped []string
+	var firstRanAt int64
+	for _, part := range s.parts {
+		if part.ranAt == 0 {
+			continue
+		}
+		skipped = append(skipped, part.namespace)
+		if firstRanAt == 0 || part.ranAt < firstRanAt {
+			firstRanAt = part.ranAt
+		}
+	}
+	if len(skipped) == 0 || s.options.Resume != nil {
+		return nil
+	}
+	return []string{warning.SkippedStep(s.task.ID, skipped, unixTime(firstRanAt))}
 }

@@ -37,11 +37,11 @@ const pacedParallel = 64
 // submitAll submits the tasks of all parts. Each submission needs one of a limited number of turns.
 func (s *step) submitAll(ctx context.Context, stop context.CancelCauseFunc) {
 	turns := make(chan struct{}, stepParallel)
-	s.isPaced = s.task.Within != 0 && !s.meetsLoop(ctx)
+	s.isPaced = s.task.Within != 0 && !s.isLargeStepInLoop(ctx)
 	if s.isPaced {
 		turns = make(chan struct{}, pacedParallel)
 	}
-	for i, p := range s.parts {
+	for i, part := range s.parts {
 		turns <- struct{}{}
 		go func() {
 			growStack()
@@ -52,25 +52,26 @@ func (s *step) submitAll(ctx context.Context, stop context.CancelCauseFunc) {
 					<-turns
 				}
 			}
-			defer p.endSubmission()
+			defer part.endSubmission()
 			defer endTurn()
-			if info, err := s.submit(ctx, p, i < s.readers(), endTurn); info != nil || err != nil {
-				s.recordAnswer(ctx, p, info, err)
+			hasReader := i < s.maxReaders()
+			if info, err := s.submit(ctx, part, hasReader, endTurn); info != nil || err != nil {
+				s.recordAnswer(ctx, part, info, err)
 				stopIfUnavailable(stop, err)
 			}
 		}()
 	}
 }
 
-// meetsLoop reports whether a step with more than pacedParallel parts has one in a running loop.
-// None of its parts would end before the loop has all of them.
-func (s *step) meetsLoop(ctx context.Context) bool {
+// isLargeStepInLoop reports whether a step with more than pacedParallel parts has one in a running
+// loop. None of its parts would end before the loop has all of them.
+func (s *step) isLargeStepInLoop(ctx context.Context) bool {
 	if len(s.parts) <= pacedParallel {
 		return false
 	}
 	v := &View{c: s.c}
-	for _, p := range s.parts {
-		v.names = append(v.names, p.namespace)
+	for _, part := range s.parts {
+		v.names = append(v.names, part.namespace)
 	}
 	hasLoop, _ := v.hasRunningLoop(ctx) // the submissions report a farm that does not answer
 	return hasLoop
@@ -92,12 +93,12 @@ func growStack() {
 //
 // Unless the step is paced, submit calls endTurn before it waits for the result, so that the
 // next submission can begin.
-func (s *step) submit(ctx context.Context, p *stepPart, hasReader bool, endTurn func()) (*Info, error) {
-	t, err := s.prepare(ctx, p)
+func (s *step) submit(ctx context.Context, part *stepPart, hasReader bool, endTurn func()) (*Info, error) {
+	t, err := s.prepare(ctx, part)
 	if err != nil {
 		return nil, err
 	}
-	msg, err := t.request(false)
+	msg, err := t.request(false /* wait */)
 	if err != nil {
 		return nil, err
 	}
@@ -105,7 +106,8 @@ func (s *step) submit(ctx context.Context, p *stepPart, hasReader bool, endTurn 
 		markDetached(ctx, msg)
 	}
 	size := int64(proto.Size(msg) + waitingOverhead)
-	mayWait := !s.options.Detach && (hasReader || len(t.Shared) == 0) // each submission opens the shared files
+	// Each submission opens the shared files, so with such files only the first ones wait.
+	mayWait := !s.options.Detach && (hasReader || len(t.Shared) == 0)
 	if mayWait && s.takeCredit(ctx, size) {
 		defer s.c.stepCredit.Release(size)
 		msg.Wait = true
@@ -113,15 +115,15 @@ func (s *step) submit(ctx context.Context, p *stepPart, hasReader bool, endTurn 
 			endTurn()
 		}
 	}
-	answer, err := s.offer(ctx, p, &t, msg)
+	answer, err := s.trySubmit(ctx, part, &t, msg)
 	if errors.Is(err, ErrLimit) && !s.options.Detach {
-		answer, err = s.offerUntilRoom(ctx, p, &t)
+		answer, err = s.retryUntilRoom(ctx, part, &t)
 	}
 	switch {
 	case err != nil:
 		return nil, err
 	case s.options.Detach:
-		return &Info{ID: p.id, Namespace: p.namespace, State: submitted(s.c, msg, answer).Existing}, nil
+		return &Info{ID: part.id, Namespace: part.namespace, State: newSubmitted(s.c, msg, answer).Existing}, nil
 	case State(answer.GetState()).Final() && (hasReader || isSmall(answer)):
 		return s.c.finalResult(ctx, answer)
 	}
@@ -143,27 +145,28 @@ func (s *step) takeCredit(ctx context.Context, size int64) bool {
 		return true
 	}
 	exceedsBudget := size*int64(len(s.parts)) > maxWaitingBytes
-	if !exceedsBudget || s.isSlow.Load() {
+	if !exceedsBudget || s.creditTimedOut.Load() {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, creditTimeout)
 	defer cancel()
 	if s.c.stepCredit.Acquire(ctx, size) != nil {
-		s.isSlow.Store(true)
+		s.creditTimedOut.Store(true)
 		return false
 	}
 	return true
 }
 
+// isSmall reports whether an answer is small, and has its whole result and output.
 func isSmall(t *api.Task) bool {
 	return t.Whole == nil && t.LargeResult == nil && proto.Size(t) <= smallAnswer
 }
 
 // prepare returns the task of a part.
-func (s *step) prepare(ctx context.Context, p *stepPart) (Task, error) {
+func (s *step) prepare(ctx context.Context, part *stepPart) (Task, error) {
 	t := s.task
-	t.ID, t.Namespace = p.id, p.namespace
-	if err := cmp.Or(conn.ContextError(ctx), s.c.Namespace(p.namespace).check(), s.c.refuseIfHeld(ctx, p.namespace)); err != nil {
+	t.ID, t.Namespace = part.id, part.namespace
+	if err := cmp.Or(conn.ContextError(ctx), s.c.Namespace(part.namespace).checkName(), s.c.refuseIfHeld(ctx, part.namespace)); err != nil {
 		return t, err
 	}
 	if s.options.Prepare != nil {
@@ -172,7 +175,7 @@ func (s *step) prepare(ctx context.Context, p *stepPart) (Task, error) {
 		}
 	}
 	if s.options.Resume != nil {
-		return t, s.clearFailure(ctx, p)
+		return t, s.clearFailure(ctx, part)
 	}
 	return t, nil
 }
@@ -181,56 +184,56 @@ func (s *step) prepare(ctx context.Context, p *stepPart) (Task, error) {
 // submission with the same ID would only find that old task. So clearFailure removes it, and the
 // new task can have corrected code or more time. A task with a checkpoint is retried instead,
 // because a removal would lose its progress.
-func (s *step) clearFailure(ctx context.Context, p *stepPart) error {
-	old, err := s.c.Get(ctx, p.id)
+func (s *step) clearFailure(ctx context.Context, part *stepPart) error {
+	old, err := s.c.Get(ctx, part.id)
 	switch {
 	case errors.Is(err, ErrNotFound):
 		return nil
 	case err != nil:
 		return err
-	case old.State == Succeeded || !old.State.Final() || old.Namespace != p.namespace: // the submission finds the task, or the conflict
+	case old.State == Succeeded || !old.State.Final() || old.Namespace != part.namespace: // the submission finds the task, or the conflict
 		return nil
 	case old.CheckpointBytes > 0:
-		p.outcome = partUnknown
-		_, err = s.c.Retry(ctx, p.id)
+		part.outcome = partUnknown
+		_, err = s.c.Retry(ctx, part.id)
 		return err
 	}
-	return s.c.Drop(ctx, p.id)
+	return s.c.Drop(ctx, part.id)
 }
 
-// offer sends the task of a part once. The farm can have accepted a task although its answer is
+// trySubmit sends the task of a part once. The farm can have accepted a task although its answer is
 // lost, so only a refusal leaves the outcome of the part as it was.
-func (s *step) offer(ctx context.Context, p *stepPart, t *Task, msg *api.Submit) (*api.Task, error) {
+func (s *step) trySubmit(ctx context.Context, part *stepPart, t *Task, msg *api.Submit) (*api.Task, error) {
 	msg.Awaited = !s.options.Detach
-	p.mayBeLive.Store(true)
+	part.mayBeLive.Store(true)
 	r, err := s.submitPart(ctx, t, msg)
 	isUnanswered := ctx.Err() != nil || errors.Is(err, ErrUnavailable) || errors.Is(err, ErrTimeout) || errors.Is(err, ErrClosed)
 	if err == nil || isUnanswered {
-		p.outcome = partUnknown
+		part.outcome = partUnknown
 	}
 	if err != nil {
-		p.mayBeLive.Store(false)
+		part.mayBeLive.Store(false)
 		return nil, fmt.Errorf("run %s: %w", t.ID, err)
 	}
 	return r.GetTask(), nil
 }
 
-// offerUntilRoom repeats a submission that the farm has refused because of a limit. If a queue has
+// retryUntilRoom repeats a submission that the farm has refused because of a limit. If a queue has
 // room for 100 tasks and the step has 1,000, the step would otherwise fail in most namespaces,
 // although the end of each task makes room for another one.
 //
-// offerUntilRoom repeats after any limit, but only while the step has an unfinished task. One
+// retryUntilRoom repeats after any limit, but only while the step has an unfinished task. One
 // submission repeats at a time.
-func (s *step) offerUntilRoom(ctx context.Context, p *stepPart, t *Task) (*api.Task, error) {
+func (s *step) retryUntilRoom(ctx context.Context, part *stepPart, t *Task) (*api.Task, error) {
 	s.roomTurn <- struct{}{}
 	defer func() { <-s.roomTurn }()
-	for began := time.Now(); ; pause(ctx, began) {
-		msg, err := t.request(false)
+	for began := time.Now(); ; pollPause(ctx, began) {
+		msg, err := t.request(false /* wait */)
 		if err != nil {
 			return nil, err
 		}
 		makesRoom := s.hasLiveTask(ctx) // asked first, because the last task can end right after the refusal
-		answer, err := s.offer(ctx, p, t, msg)
+		answer, err := s.trySubmit(ctx, part, t, msg)
 		if !makesRoom || !errors.Is(err, ErrLimit) {
 			return answer, err
 		}
@@ -240,17 +243,18 @@ func (s *step) offerUntilRoom(ctx context.Context, p *stepPart, t *Task) (*api.T
 // hasLiveTask reports whether the farm has an unfinished task of the step. It asks the farm,
 // because a task may have no reader yet.
 func (s *step) hasLiveTask(ctx context.Context) bool {
-	for _, p := range s.parts {
-		if !p.mayBeLive.Load() || ctx.Err() != nil {
+	for _, part := range s.parts {
+		if !part.mayBeLive.Load() || ctx.Err() != nil {
 			continue
 		}
-		r, err := s.c.conn.Do(ctx, &api.Call{Op: &api.Call_GetTask{GetTask: &api.GetTask{Id: p.id}}}, false)
+		r, err := s.c.do(ctx, &api.Call{Op: &api.Call_GetTask{GetTask: &api.GetTask{Id: part.id}}})
 		switch {
 		case errors.Is(err, ErrNotFound): // its submission is on the way
+			continue
 		case err != nil:
 			return false
 		case State(r.GetTask().GetState()).Final():
-			p.mayBeLive.Store(false)
+			part.mayBeLive.Store(false)
 		default:
 			return true
 		}
@@ -261,14 +265,15 @@ func (s *step) hasLiveTask(ctx context.Context) bool {
 // A client that polls the farm pauses for an eighth of the time that it has waited so far, within
 // these bounds. So it notices the end of a short wait soon, and a long wait costs few calls.
 const (
-	pausePart    = 8
+	pauseDivisor = 8
 	leastPause   = time.Millisecond
 	longestPause = 250 * time.Millisecond
 )
 
-func pause(ctx context.Context, began time.Time) {
+// pollPause sleeps between two polls of a wait that began at the given time.
+func pollPause(ctx context.Context, began time.Time) {
 	select {
-	case <-time.After(min(leastPause+time.Since(began)/pausePart, longestPause)):
+	case <-time.After(min(leastPause+time.Since(began)/pauseDivisor, longestPause)):
 	case <-ctx.Done():
 	}
 }

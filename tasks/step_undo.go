@@ -27,51 +27,51 @@ import (
 // messages of senders that it does not restore, and logs a warning with their number. It also takes
 // back the changes, by cells or by setting variables, with which a user has repaired a failed loop.
 func (v *View) Undo(ctx context.Context, step string) (restored []string, err error) {
-	x, err := v.c.findStep(ctx, step, true)
+	record, err := v.c.findStep(ctx, step, true /* details */)
 	// The user can have given the ID of one task, which is all that a history shows.
-	if whole := stepOfTask(step); whole != "" && x == nil && err == nil {
-		x, err = v.c.findStep(ctx, whole, true)
+	if stepID := stepOfTask(step); stepID != "" && record == nil && err == nil {
+		record, err = v.c.findStep(ctx, stepID, true /* details */)
 	}
 	switch {
 	case err != nil:
 		return nil, err
-	case x == nil:
+	case record == nil:
 		return v.undoUnrecorded(ctx, step)
 	}
-	if err := v.checkUndo(x); err != nil {
+	if err := v.checkUndo(record); err != nil {
 		return nil, err
 	}
-	if x, err = v.beginUndo(ctx, x); err != nil {
+	if record, err = v.beginUndo(ctx, record); err != nil {
 		return nil, err
 	}
-	tellOfMessages(ctx, x)
-	if x.Repaired {
-		tellOrWarn(ctx, "warning: the undo also takes back the cells and sets that have repaired loop %s", x.Id)
+	reportUndoneMessages(ctx, record)
+	if record.Repaired {
+		warnUser(ctx, "warning: the undo also takes back the cells and sets that have repaired loop %s", record.Id)
 	}
 	// The farm hides the IDs of tasks that the token may not see.
-	if len(x.Failed) > 0 && x.Failed[0].Id == "" {
-		tellOrWarn(ctx, "warning: step %s keeps failed messages to which this token does not apply, and a retry would still deliver them; "+
-			"to remove them, repeat the undo with a stronger token", x.Id)
+	if len(record.Failed) > 0 && record.Failed[0].Id == "" {
+		warnUser(ctx, "warning: step %s keeps failed messages to which this token does not apply, and a retry would still deliver them; "+
+			"to remove them, repeat the undo with a stronger token", record.Id)
 	}
-	plans := make([]*api.RestoreNamespace, len(x.Namespaces))
-	for _, i := range x.Changed {
-		plans[i] = &api.RestoreNamespace{Id: undoMark(x.Id) + "-" + NewID(), Namespace: x.Namespaces[i], Step: x.Id}
+	plans := make([]*api.RestoreNamespace, len(record.Namespaces)) // nil for an unchanged namespace
+	for _, i := range record.Changed {
+		plans[i] = &api.RestoreNamespace{Id: undoTaskID(record.Id) + "-" + NewID(), Namespace: record.Namespaces[i], Step: record.Id}
 	}
-	return v.c.View(x.Namespaces...).restoreAll(ctx, plans)
+	return v.c.View(record.Namespaces...).restoreAll(ctx, plans)
 }
 
 // beginUndo lets the farm end the tasks of a step. If running parts are the obstacle, the error is
 // a *ViewError with their namespaces.
-func (v *View) beginUndo(ctx context.Context, x *api.Step) (*api.Step, error) {
-	undone, err := v.c.changeStep(ctx, x.Id, api.ChangeStep_UNDO)
-	if !errors.Is(err, ErrConflict) || x.Rounds > 0 {
+func (v *View) beginUndo(ctx context.Context, record *api.Step) (*api.Step, error) {
+	undone, err := v.c.changeStep(ctx, record.Id, api.ChangeStep_UNDO)
+	if !errors.Is(err, ErrConflict) || record.Rounds > 0 {
 		return undone, err
 	}
 	running := v.each(func(i int, _ *Namespace) error {
-		if i >= len(x.Tasks) {
+		if i >= len(record.Tasks) {
 			return nil
 		}
-		if t, _ := v.c.findTask(ctx, x.Tasks[i]); State(t.GetState()) == Running { // without an answer, err remains
+		if t, _ := v.c.findTask(ctx, record.Tasks[i]); State(t.GetState()) == Running { // if this read fails, the conflict above is the error
 			return fmt.Errorf("%w: task %s has not ended: wait for it, or cancel it", ErrConflict, t.Id)
 		}
 		return nil
@@ -79,32 +79,32 @@ func (v *View) beginUndo(ctx context.Context, x *api.Step) (*api.Step, error) {
 	return nil, cmp.Or(running, err)
 }
 
-// tellOfMessages tells the user what an undo has done with the waiting and failed messages.
-func tellOfMessages(ctx context.Context, x *api.Step) {
-	removed := fmt.Sprintf("waiting and failed messages of step %s: %d removed", x.Id, x.RemovedMessages)
+// reportUndoneMessages tells the user what an undo has done with the waiting and failed messages.
+func reportUndoneMessages(ctx context.Context, record *api.Step) {
+	removed := fmt.Sprintf("waiting and failed messages of step %s: %d removed", record.Id, record.RemovedMessages)
 	switch {
-	case x.KeptMessages > 0:
-		tellOrWarn(ctx, "warning: %s, and %d kept because the undo does not restore their senders; "+
-			`those that have failed run only if you retry them: see "farm task list --state failed"`, removed, x.KeptMessages)
-	case x.RemovedMessages > 0:
+	case record.KeptMessages > 0:
+		warnUser(ctx, "warning: %s, and %d kept because the undo does not restore their senders; "+
+			`those that have failed run only if you retry them: see "farm task list --state failed"`, removed, record.KeptMessages)
+	case record.RemovedMessages > 0:
 		warning.Tell(ctx, removed+", none kept")
 	}
 }
 
 // checkUndo compares the view with the group of a step, and returns the obstacles of all
 // namespaces. The farm checks again, but names only the first.
-func (v *View) checkUndo(x *api.Step) error {
+func (v *View) checkUndo(record *api.Step) error {
 	err := v.each(func(i int, n *Namespace) error {
-		if i < len(x.Namespaces) && x.Namespaces[i] != n.name {
-			return fmt.Errorf("%w: task %s belongs to %s: name the namespaces as the step did", ErrInvalid, x.Tasks[i], x.Namespaces[i])
+		if i < len(record.Namespaces) && record.Namespaces[i] != n.name {
+			return fmt.Errorf("%w: task %s belongs to %s: name the namespaces as the step did", ErrInvalid, record.Tasks[i], record.Namespaces[i])
 		}
-		if reason := x.Obstacles[uint32(i)]; reason != "" {
+		if reason := record.Obstacles[uint32(i)]; reason != "" {
 			return fmt.Errorf("%w: %s", ErrConflict, reason)
 		}
 		return nil
 	})
-	if err == nil && len(v.names) < len(x.Namespaces) {
-		return fmt.Errorf("%w: step %s has also run in %s: name all its namespaces", ErrInvalid, x.Id, x.Namespaces[len(v.names)])
+	if err == nil && len(v.names) < len(record.Namespaces) {
+		return fmt.Errorf("%w: step %s has also run in %s: name all its namespaces", ErrInvalid, record.Id, record.Namespaces[len(v.names)])
 	}
 	return err
 }
@@ -126,6 +126,6 @@ func (v *View) restoreAll(ctx context.Context, plans []*api.RestoreNamespace) (r
 	return slices.DeleteFunc(restored, func(name string) bool { return name == "" }), err
 }
 
-// undoMark returns the ID of the first task that undoes a step. The IDs of the others begin with
+// undoTaskID returns the ID of the first task that undoes a step. The IDs of the others begin with
 // it.
-func undoMark(step string) string { return fmt.Sprintf("undo-%.8x", sha256.Sum256([]byte(step))) }
+func undoTaskID(step string) string { return fmt.Sprintf("undo-%.8x", sha256.Sum256([]byte(step))) }

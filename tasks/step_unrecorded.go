@@ -16,22 +16,25 @@ import (
 // A step runs one task, its part, in each namespace of a view, and the farm usually keeps a record
 // of it. A step has no record if it belongs to a job, if release 0.8 or an earlier one has begun
 // it, or if the farm refuses the record, for example to a token with RoleCall. The client then
-// repeats, resumes and undoes the step by the IDs of its tasks. All of that is in this file, which
-// gets no new rules.
+// repeats, resumes and undoes the step by the IDs of its tasks. All of that is in this file. New
+// features of steps need the record, and do not belong here.
 
 // beginUnrecorded prepares a step that has no record.
 func (s *step) beginUnrecorded(ctx context.Context, v *View) error {
-	if err := s.recall(ctx, v); err != nil || !v.includesMessages() || s.options.Resume == nil {
+	if err := s.checkEarlierCalls(ctx, v); err != nil {
 		return err
 	}
-	if err := s.retryMessages(ctx); !v.doesWithoutMessages(err) {
+	if !v.includesMessages() || s.options.Resume == nil {
+		return nil
+	}
+	if err := s.retryMessages(ctx); !v.maySkipMessages(err) {
 		return err
 	}
 	return nil
 }
 
-// recall compares a step with what earlier calls have done under its ID.
-func (s *step) recall(ctx context.Context, v *View) error {
+// checkEarlierCalls compares a step with what earlier calls have done under its ID.
+func (s *step) checkEarlierCalls(ctx context.Context, v *View) error {
 	if !s.mayExist {
 		return nil
 	}
@@ -53,7 +56,7 @@ func (s *step) recall(ctx context.Context, v *View) error {
 // wasUndone reports whether the farm has the task with which View.Undo marks an undone step. It
 // ignores errors, because the submissions report a farm that does not answer.
 func (s *step) wasUndone(ctx context.Context) bool {
-	mark, _ := s.c.findTask(ctx, undoMark(s.task.ID))
+	mark, _ := s.c.findTask(ctx, undoTaskID(s.task.ID))
 	return mark != nil
 }
 
@@ -63,9 +66,9 @@ func (s *step) wasUndone(ctx context.Context) bool {
 func (s *step) adoptSingleTask(ctx context.Context) error {
 	t, err := s.c.findTask(ctx, s.task.ID)
 	beginsAlone := t == nil && len(s.all) == 1 && !s.hasBegun(ctx)
-	for _, p := range s.all {
-		if beginsAlone || t.GetNamespace() == p.namespace {
-			p.id = s.task.ID
+	for _, part := range s.all {
+		if beginsAlone || t.GetNamespace() == part.namespace {
+			part.id = s.task.ID
 		}
 	}
 	return err
@@ -81,8 +84,8 @@ func (s *step) hasBegun(ctx context.Context) bool {
 // retryMessages lets the failed messages of a resumed step run again, each once.
 func (s *step) retryMessages(ctx context.Context) error {
 	var ids []string
-	for _, p := range s.all {
-		ids = append(ids, p.id)
+	for _, part := range s.all {
+		ids = append(ids, part.id)
 	}
 	retried := map[string]bool{"": true}    // a message without an ID cannot run again
 	for known := 0; known < len(retried); { // repeat until a pass finds no new failure
@@ -92,12 +95,12 @@ func (s *step) retryMessages(ctx context.Context) error {
 			return err
 		}
 		for _, failed := range slices.Backward(messages.Failed) { // the farm lists the newest of a sender first
-			e, ok := errors.AsType[*TaskError](failed)
-			if !ok || retried[e.Task] {
+			failure, ok := errors.AsType[*TaskError](failed)
+			if !ok || retried[failure.Task] {
 				continue
 			}
-			retried[e.Task] = true
-			if _, err := s.c.Retry(ctx, e.Task); err != nil {
+			retried[failure.Task] = true
+			if _, err := s.c.Retry(ctx, failure.Task); err != nil {
 				return err
 			}
 		}
@@ -107,11 +110,11 @@ func (s *step) retryMessages(ctx context.Context) error {
 
 // undoUnrecorded is View.Undo for a step that has no record.
 func (v *View) undoUnrecorded(ctx context.Context, step string) (restored []string, err error) {
-	u := &undoing{view: v, step: step, tasks: map[string]bool{}}
+	u := &unrecordedUndo{view: v, step: step, tasks: map[string]bool{}}
 	err = u.findTasks(ctx)
 	// The user can have given the ID of one task, which is all that a history shows.
-	if whole := stepOfTask(step); whole != "" && errors.Is(err, ErrNotFound) {
-		u = &undoing{view: v, step: whole, tasks: map[string]bool{}}
+	if stepID := stepOfTask(step); stepID != "" && errors.Is(err, ErrNotFound) {
+		u = &unrecordedUndo{view: v, step: stepID, tasks: map[string]bool{}}
 		err = u.findTasks(ctx)
 	}
 	if err != nil {
@@ -131,8 +134,8 @@ func (v *View) undoUnrecorded(ctx context.Context, step string) (restored []stri
 	return v.restoreAll(ctx, plans)
 }
 
-// undoing is one call of View.Undo.
-type undoing struct {
+// unrecordedUndo is one call of View.Undo.
+type unrecordedUndo struct {
 	view  *View
 	step  string
 	tasks map[string]bool // IDs that the step has given its tasks
@@ -140,7 +143,7 @@ type undoing struct {
 }
 
 // findTasks reads the tasks of the step, and checks that they and their messages have ended.
-func (u *undoing) findTasks(ctx context.Context) error {
+func (u *unrecordedUndo) findTasks(ctx context.Context) error {
 	c := u.view.c
 	var mu sync.Mutex
 	err := u.view.each(func(i int, n *Namespace) error {
@@ -187,11 +190,11 @@ func (u *undoing) findTasks(ctx context.Context) error {
 }
 
 // owns reports whether the step or one of its messages has made a version.
-func (u *undoing) owns(v *api.Version) bool { return u.tasks[v.Task] || u.tasks[v.Origin] }
+func (u *unrecordedUndo) owns(v *api.Version) bool { return u.tasks[v.Task] || u.tasks[v.Origin] }
 
 // plan returns the request that undoes the step in a namespace, or nil if there is nothing to undo.
-func (u *undoing) plan(ctx context.Context, name string) (*api.RestoreNamespace, error) {
-	r, err := u.view.c.conn.Do(ctx, &api.Call{Op: &api.Call_GetHistory{GetHistory: &api.GetHistory{Namespace: name}}}, false)
+func (u *unrecordedUndo) plan(ctx context.Context, name string) (*api.RestoreNamespace, error) {
+	r, err := u.view.c.do(ctx, &api.Call{Op: &api.Call_GetHistory{GetHistory: &api.GetHistory{Namespace: name}}})
 	if errors.Is(err, ErrNotFound) {
 		return nil, nil
 	} else if err != nil {
@@ -200,19 +203,19 @@ func (u *undoing) plan(ctx context.Context, name string) (*api.RestoreNamespace,
 	if r.GetHistory().GetBusy() {
 		return nil, fmt.Errorf("%w: it has unfinished tasks: wait for them, or cancel them", ErrConflict)
 	}
-	prefix := undoMark(u.step)
+	prefix := undoTaskID(u.step)
 	// The newest version comes first. The undo restores the newest one that the step has not made.
 	versions := r.GetHistory().GetVersions()
-	before := slices.IndexFunc(versions, func(v *api.Version) bool { return !u.owns(v) })
-	if before < 0 {
+	baseIndex := slices.IndexFunc(versions, func(v *api.Version) bool { return !u.owns(v) })
+	if baseIndex < 0 {
 		return nil, fmt.Errorf("%w: it has no version from before the step, which has created it or changed it too often", ErrConflict)
 	}
-	base := versions[before]
+	base := versions[baseIndex]
+	isEarlierUndo := strings.HasPrefix(base.Task, prefix)
 	switch {
-	case !strings.HasPrefix(base.Task, prefix) && !u.precedes(versions[before:]):
-		// The newest other version is neither an earlier undo nor older than the step.
+	case !isEarlierUndo && !u.precedes(versions[baseIndex:]):
 		return nil, fmt.Errorf("%w: the later work of task %s would be lost", ErrConflict, base.Task)
-	case before == 0: // the step has changed nothing here, or is already undone
+	case baseIndex == 0: // the step has changed nothing here, or is already undone
 		return nil, nil
 	case !base.Restorable:
 		return nil, fmt.Errorf("%w: the step has overwritten more data than the history keeps", ErrConflict)
@@ -222,9 +225,11 @@ func (u *undoing) plan(ctx context.Context, name string) (*api.RestoreNamespace,
 
 // precedes reports whether some versions, the newest first, are sure to be older than all changes
 // of the step.
-func (u *undoing) precedes(versions []*api.Version) bool {
+func (u *unrecordedUndo) precedes(versions []*api.Version) bool {
 	for _, v := range versions {
-		ancestor, _, _ := strings.Cut(v.Task, "/") // a timer has no origin, and neither has an expired message
+		// Timers and expired messages have no Origin, but the ID of a subtask begins with that of
+		// its first ancestor and a slash.
+		ancestor, _, _ := strings.Cut(v.Task, "/")
 		if u.owns(v) || u.tasks[ancestor] {
 			return false
 		}
@@ -237,10 +242,10 @@ func (u *undoing) precedes(versions []*api.Version) bool {
 // markUndo gives the first request the ID by which a client recognizes an undone step without a
 // record, unless an earlier call has used it.
 func (c *Client) markUndo(ctx context.Context, step string, plans []*api.RestoreNamespace) error {
-	earlier, err := c.findTask(ctx, undoMark(step))
+	earlier, err := c.findTask(ctx, undoTaskID(step))
 	first := slices.IndexFunc(plans, func(p *api.RestoreNamespace) bool { return p != nil })
 	if earlier == nil && first >= 0 {
-		plans[first].Id = undoMark(step)
+		plans[first].Id = undoTaskID(step)
 	}
 	return err
 }

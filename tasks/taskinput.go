@@ -37,33 +37,35 @@ type TaskInput struct {
 
 // TaskInput returns the code and the data of a task. Errors include ErrNotFound.
 func (c *Client) TaskInput(ctx context.Context, id string) (*TaskInput, error) {
-	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_GetWork{GetWork: &api.GetWork{Task: id}}}, false)
+	r, err := c.do(ctx, &api.Call{Op: &api.Call_GetWork{GetWork: &api.GetWork{Task: id}}})
 	if err != nil {
 		return nil, fmt.Errorf("input of task %s: %w", id, err)
 	}
-	w := r.GetWork().GetWork()
-	in := &TaskInput{Kind: r.GetWork().GetKind(), Source: w.GetSource(), Call: w.GetCall(), First: w.GetFirst(),
-		Handler: w.GetHandler(), Input: w.GetInput(), Args: w.GetArgs(), Files: r.GetWork().GetFiles()}
+	work := r.GetWork().GetWork()
 	attached := r.GetWork().GetAttached()
 	program := storedProgram(attached.GetProgram())
-	in.Env, in.KeepFiles, in.Archs = payload.Variables(w.GetEnv()), w.KeepsFiles(), program.Archs()
-	in.ProgramBytes, in.SharedBytes, in.InputBytes = program.Size(), int64(attached.GetShared().GetSize()), int64(attached.GetInput().GetSize())
-	in.KeepFailedFiles = w.GetKeepFailedFiles()
-	in.Argv = w.GetArgv()
+	in := &TaskInput{
+		Kind: r.GetWork().GetKind(), Source: work.GetSource(), Call: work.GetCall(), First: work.GetFirst(),
+		Handler: work.GetHandler(), Input: work.GetInput(), Args: work.GetArgs(), Files: r.GetWork().GetFiles(),
+		Argv: work.GetArgv(), Env: payload.Variables(work.GetEnv()),
+		KeepFiles: work.KeepsFiles(), KeepFailedFiles: work.GetKeepFailedFiles(),
+		Archs: program.Archs(), ProgramBytes: program.Size(),
+		SharedBytes: int64(attached.GetShared().GetSize()), InputBytes: int64(attached.GetInput().GetSize()),
+	}
 	if in.Kind == string(kinds.Command) {
 		in.Argv, in.Command = nil, in.Argv
 	}
 	// The call of a method has IsMessage too, but keeps the kind "program".
-	if w.GetIsMessage() && in.Kind != string(kinds.Program) {
+	if work.GetIsMessage() && in.Kind != string(kinds.Program) {
 		in.Kind = "message"
 	}
-	for i, j := range w.GetInputs() {
-		if len(j) == 0 && i < len(w.Encoded) { // a large message has only the encoded value
-			if j, err = valuejson.Marshal(w.Encoded[i], 0, valuejson.MarshalOptions{}); err != nil {
+	for i, input := range work.GetInputs() {
+		if len(input) == 0 && i < len(work.Encoded) { // a large message has only the encoded value
+			if input, err = valuejson.Marshal(work.Encoded[i], 0, valuejson.MarshalOptions{}); err != nil {
 				return nil, fmt.Errorf("input of task %s: %w", id, err)
 			}
 		}
-		in.Inputs = append(in.Inputs, j)
+		in.Inputs = append(in.Inputs, input)
 	}
 	return in, nil
 }

@@ -49,16 +49,16 @@ type AttemptSpan struct {
 // one, and those in Info.Causes. The latter can lack their worker and times.
 func (c *Client) Attempts(ctx context.Context, f AttemptFilter) (*Timeline, error) {
 	q := &api.ListAttempts{Task: f.Task, Job: f.Job, Queue: f.Queue, Worker: f.Worker, Window: int64(f.Window), Limit: wireLimit(f.Limit)}
-	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ListAttempts{ListAttempts: q}}, false)
+	r, err := c.do(ctx, &api.Call{Op: &api.Call_ListAttempts{ListAttempts: q}})
 	if err != nil {
 		return nil, fmt.Errorf("list attempts: %w", err)
 	}
-	v := r.GetAttempts()
-	out := &Timeline{Omitted: int(v.GetOmitted()), Time: unixTime(v.GetTime()), Complete: unixTime(v.GetComplete())}
-	for _, a := range v.GetSpans() {
-		out.Attempts = append(out.Attempts, AttemptSpan{Task: a.Task, Number: int(a.Number), Worker: a.Worker,
-			Job: a.Job, Queue: a.Queue, Namespace: a.Namespace, Handler: a.Handler,
-			Assigned: unixTime(a.Assigned), Started: unixTime(a.Started), Ended: unixTime(a.Ended), Outcome: a.Outcome, Cause: a.Cause, Usage: newUsage(a.Usage)})
+	answer := r.GetAttempts()
+	timeline := &Timeline{Omitted: int(answer.GetOmitted()), Time: unixTime(answer.GetTime()), Complete: unixTime(answer.GetComplete())}
+	for _, span := range answer.GetSpans() {
+		timeline.Attempts = append(timeline.Attempts, AttemptSpan{Task: span.Task, Number: int(span.Number), Worker: span.Worker,
+			Job: span.Job, Queue: span.Queue, Namespace: span.Namespace, Handler: span.Handler,
+			Assigned: unixTime(span.Assigned), Started: unixTime(span.Started), Ended: unixTime(span.Ended), Outcome: span.Outcome, Cause: span.Cause, Usage: newUsage(span.Usage)})
 	}
-	return out, nil
+	return timeline, nil
 }

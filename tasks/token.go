@@ -76,14 +76,21 @@ func newTokenInfo(t *api.Token) *TokenInfo {
 	if t == nil {
 		return nil
 	}
-	return &TokenInfo{t.Id, t.Name, Role(t.Role), t.Namespaces, t.Queues, t.Handlers, t.Once, t.Used, unixTime(t.Created), unixTime(t.Expires), t.Expired, t.By, t.Allow}
+	return &TokenInfo{
+		ID: t.Id, Name: t.Name, Role: Role(t.Role), By: t.By, Once: t.Once, Used: t.Used,
+		Namespaces: t.Namespaces, Queues: t.Queues, Handlers: t.Handlers, Allow: t.Allow,
+		Created: unixTime(t.Created), Expires: unixTime(t.Expires), Expired: t.Expired,
+	}
 }
 
 // request returns the request for a token, with the defaults.
 func (o TokenOptions) request(key credential.Fingerprint) *api.CreateToken {
-	role, all, lifetime := cmp.Or(o.Role, RoleRead), []string{"*"}, DefaultTokenLifetime
+	role := cmp.Or(o.Role, RoleRead)
+	all := []string{"*"}
+	lifetime := DefaultTokenLifetime
 	if role == RoleNode {
-		all, lifetime = nil, DefaultJoinLifetime
+		all = nil // a node's token has no patterns
+		lifetime = DefaultJoinLifetime
 	}
 	if role == RoleCall {
 		o.fillForCaller()
@@ -121,7 +128,7 @@ func (o *TokenOptions) fillForCaller() {
 // farm is open.
 func (c *Client) CreateToken(ctx context.Context, o TokenOptions) (token string, info *TokenInfo, err error) {
 	secret := credential.NewSecret()
-	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_CreateToken{CreateToken: o.request(secret.Fingerprint())}}, false)
+	r, err := c.do(ctx, &api.Call{Op: &api.Call_CreateToken{CreateToken: o.request(secret.Fingerprint())}})
 	if err != nil {
 		return "", nil, fmt.Errorf("create a token: %w", err)
 	}
@@ -141,7 +148,7 @@ func tokenText(role Role, secret credential.Secret, farm *api.Security) string {
 // Tokens returns all tokens, sorted by ID. Expired tokens stay for at least 30 days.
 func (c *Client) Tokens(ctx context.Context) (list []*TokenInfo, err error) {
 	for after := ""; ; after = list[len(list)-1].ID {
-		r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ListTokens{ListTokens: &api.ListTokens{After: after}}}, false)
+		r, err := c.do(ctx, &api.Call{Op: &api.Call_ListTokens{ListTokens: &api.ListTokens{After: after}}})
 		if err != nil {
 			return nil, fmt.Errorf("list tokens: %w", err)
 		}
@@ -159,7 +166,7 @@ func (c *Client) Tokens(ctx context.Context) (list []*TokenInfo, err error) {
 // cannot submit others; HandOverToken avoids that. A token cannot remove itself.
 func (c *Client) RemoveToken(ctx context.Context, idOrName string) (id string, err error) {
 	if id, err = c.findToken(ctx, idOrName); err == nil {
-		_, err = c.conn.Do(ctx, &api.Call{Op: &api.Call_RemoveToken{RemoveToken: &api.RemoveToken{Id: id}}}, false)
+		_, err = c.do(ctx, &api.Call{Op: &api.Call_RemoveToken{RemoveToken: &api.RemoveToken{Id: id}}})
 	}
 	if err != nil {
 		return "", fmt.Errorf("remove a token: %w", err)
@@ -177,7 +184,7 @@ func (c *Client) RemoveToken(ctx context.Context, idOrName string) (id string, e
 func (c *Client) HandOverToken(ctx context.Context, from, to string) (fromID, toID string, err error) {
 	q, err := c.handOverRequest(ctx, from, to)
 	if err == nil {
-		_, err = c.conn.Do(ctx, &api.Call{Op: &api.Call_HandOverToken{HandOverToken: q}}, false)
+		_, err = c.do(ctx, &api.Call{Op: &api.Call_HandOverToken{HandOverToken: q}})
 	}
 	if err != nil {
 		return "", "", fmt.Errorf("hand over a token: %w", err)
@@ -227,7 +234,7 @@ const RenewedTokenLifetime = 5 * time.Minute
 // does. The token must have RoleWorker and at most that time left, and this client's token must
 // have created it. Errors include ErrNotFound after RemoveToken, and ErrConflict for other tokens.
 func (c *Client) RenewToken(ctx context.Context, id string) error {
-	_, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_RenewToken{RenewToken: &api.RenewToken{Id: id}}}, false)
+	_, err := c.do(ctx, &api.Call{Op: &api.Call_RenewToken{RenewToken: &api.RenewToken{Id: id}}})
 	if err != nil {
 		return fmt.Errorf("renew token %s: %w", id, err)
 	}

@@ -41,7 +41,7 @@ type Tx struct {
 }
 
 func newTx(ctx context.Context, c *Client) *Tx {
-	return &Tx{ctx: ctx, snapshot: newSnapshot(c, false), sets: map[variableName]*api.SetKey{}}
+	return &Tx{ctx: ctx, snapshot: newSnapshot(c, false /* stale */), sets: map[variableName]*api.SetKey{}}
 }
 
 // Update calls fn, and commits its writes if no namespace that it has used has changed meanwhile.
@@ -52,19 +52,19 @@ func newTx(ctx context.Context, c *Client) *Tx {
 // runs, so that it finishes however often they change. fn should therefore not wait for other tasks
 // in them.
 func (c *Client) Update(ctx context.Context, fn func(tx *Tx) error) error {
-	return c.transact(ctx, false, fn)
+	return c.transact(ctx, false /* readOnly */, fn)
 }
 
 // Read is Update for a function that only reads. It delays no writer. If a namespace changes
 // between two reads, it calls fn again, and farm then keeps the version that fn reads.
 func (c *Client) Read(ctx context.Context, fn func(tx *Tx) error) error {
-	return c.transact(ctx, true, fn)
+	return c.transact(ctx, true /* readOnly */, fn)
 }
 
 func (c *Client) transact(ctx context.Context, readOnly bool, fn func(*Tx) error) error {
-	x := &transaction{c: c, readOnly: readOnly, fn: fn, used: map[string]bool{}}
+	txn := &transaction{c: c, readOnly: readOnly, fn: fn, used: map[string]bool{}}
 	for pause := time.Millisecond; ; pause = min(2*pause, maxRerunPause) {
-		if done, err := x.try(ctx); done {
+		if done, err := txn.try(ctx); done {
 			return err
 		}
 		select {
@@ -87,29 +87,33 @@ type transaction struct {
 }
 
 // try calls the function once, and reports whether the transaction has ended.
-func (x *transaction) try(ctx context.Context) (done bool, err error) {
+func (t *transaction) try(ctx context.Context) (done bool, err error) {
 	var held *reservation
-	if !x.readOnly && x.tries >= maxConflicts && len(x.used) > 0 {
-		if held, err = x.c.reserve(ctx, slices.Collect(maps.Keys(x.used)), minHold+2*x.longest); err != nil {
+	if !t.readOnly && t.tries >= maxConflicts && len(t.used) > 0 {
+		if held, err = t.c.reserve(ctx, slices.Collect(maps.Keys(t.used)), minHold+2*t.longest); err != nil {
 			return true, err
 		}
 		defer held.release()
 	}
-	tx, began := newTx(ctx, x.c), time.Now()
-	// From the second try on, the node keeps the index of the reads.
-	tx.readOnly, tx.snapshot.pin, tx.snapshot.mayHold = x.readOnly, x.tries > 0, held != nil
-	x.tries++
-	err = x.fn(tx)
+	tx := newTx(ctx, t.c)
+	tx.readOnly = t.readOnly
+	tx.snapshot.wantsPin = t.tries > 0 // from the second try on, the node keeps the index of the reads
+	tx.snapshot.mayHaveReserved = held != nil
+	t.tries++
+	began := time.Now()
+	err = t.fn(tx)
 	if held == nil {
-		x.longest = max(x.longest, time.Since(began))
+		t.longest = max(t.longest, time.Since(began))
 	}
 	access, outdated := tx.close()
-	x.recordUsed(access)
-	// An outdated try runs again; otherwise there is nothing to commit.
-	if outdated || err != nil || len(access.Sets) == 0 {
-		return !outdated, err
+	t.recordUsed(access)
+	if outdated {
+		return false, err
 	}
-	if err = x.c.commit(ctx, held.commitID(), access); err == nil && held != nil {
+	if err != nil || len(access.Sets) == 0 { // there is nothing to commit
+		return true, err
+	}
+	if err = t.c.commit(ctx, held.commitID(), access); err == nil && held != nil {
 		held.committed.Store(true)
 	}
 	return !errors.Is(err, ErrConflict), err
@@ -117,25 +121,25 @@ func (x *transaction) try(ctx context.Context) (done bool, err error) {
 
 // recordUsed adds the namespaces of a try to used. It forgets earlier ones if they are too many to
 // reserve.
-func (x *transaction) recordUsed(a *api.Access) {
-	if len(x.used)+len(a.Reads)+len(a.Sets) > maxReserved {
-		clear(x.used)
+func (t *transaction) recordUsed(access *api.Access) {
+	if len(t.used)+len(access.Reads)+len(access.Sets) > maxReserved {
+		clear(t.used)
 	}
-	for _, r := range a.Reads {
-		x.used[r.Namespace] = true
+	for _, r := range access.Reads {
+		t.used[r.Namespace] = true
 	}
-	for _, q := range a.Sets {
-		x.used[q.Namespace] = true
+	for _, q := range access.Sets {
+		t.used[q.Namespace] = true
 	}
 }
 
-func (c *Client) commit(ctx context.Context, id string, a *api.Access) error {
-	for _, q := range a.Sets {
+func (c *Client) commit(ctx context.Context, id string, access *api.Access) error {
+	for _, q := range access.Sets {
 		if err := c.refuseIfHeld(ctx, q.Namespace); err != nil {
 			return fmt.Errorf("commit: %w", err)
 		}
 	}
-	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_Commit{Commit: &api.Commit{Id: id, Access: a}}}, true)
+	r, err := c.doLong(ctx, &api.Call{Op: &api.Call_Commit{Commit: &api.Commit{Id: id, Access: access}}})
 	if err == nil {
 		warnOnce(r.GetTask().GetNotice())
 		_, err = c.awaitFinal(ctx, r.GetTask())
@@ -147,7 +151,7 @@ func (c *Client) commit(ctx context.Context, id string, a *api.Access) error {
 }
 
 // close ends the transaction. outdated reports whether a read has failed because of a change.
-func (tx *Tx) close() (a *api.Access, outdated bool) {
+func (tx *Tx) close() (access *api.Access, outdated bool) {
 	tx.mu.Lock()
 	defer tx.mu.Unlock()
 	tx.closed = true
@@ -197,7 +201,7 @@ func (n TxNamespace) get(ctx context.Context, key string, v any, mode gotypes.Mo
 		switch q := tx.sets[variableName{n.name, key}]; {
 		case q.GetUnit(): // the transaction has set the variable, in farm's own encoding
 			return decode(q.Json, nil, v, mode)
-		case q != nil && !q.Drop:
+		case q != nil && !q.Drop: // it has set the variable as JSON
 			return plainjson.Unmarshal(q.Json, v)
 		case tx.sets[variableName{namespace: n.name}].GetDrop():
 			return fmt.Errorf("get %s in %s: %w: the transaction has removed the namespace", key, n.name, ErrNotFound)
@@ -221,10 +225,10 @@ func (n TxNamespace) set(ctx context.Context, key string, v reflect.Value, mode 
 	tx := n.tx
 	q := &api.SetKey{Namespace: n.name, Key: key}
 	err := tx.write("set a variable", q, func() error {
-		x, err := encode(v, mode)
+		sent, err := encode(v, mode)
 		if err == nil {
-			x.describe(q, n.name, key)
-			q.Json = x.whole()
+			sent.fillRequest(q, n.name, key)
+			q.Json = sent.bytes()
 		}
 		return err
 	})
@@ -283,6 +287,7 @@ func (tx *Tx) write(action string, q *api.SetKey, prepare func() error) error {
 	})
 }
 
+// setBytes returns the size with which a set counts towards MaxTxBytes. The set can be nil.
 func setBytes(q *api.SetKey) int { return len(q.GetNamespace()) + len(q.GetKey()) + len(q.GetJson()) }
 
 // Tx returns the transaction of the attempt. Its writes commit in the same log entry as the
@@ -295,20 +300,23 @@ func setBytes(q *api.SetKey) int { return len(q.GetNamespace()) + len(q.GetKey()
 // Namespace.Exec and Client.Update would wait for ever there, so they return ErrInvalid if they get
 // the handler's context. Outside a worker, the methods of the transaction return ErrClosed.
 func (a *Attempt) Tx(ctx context.Context) *Tx {
-	l := a.live
-	if l == nil {
-		l = &liveAttempt{over: true}
+	live := a.live
+	if live == nil {
+		live = &liveAttempt{isReported: true}
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.tx == nil {
-		l.tx = newTx(ctx, l.client)
-		l.tx.attempt, l.tx.snapshot.task = l, a.Task
+	live.mu.Lock()
+	defer live.mu.Unlock()
+	if live.tx == nil {
+		live.tx = newTx(ctx, live.client)
+		live.tx.attempt = live
+		live.tx.closed = live.isReported
+		live.tx.snapshot.task = a.Task
 		// A repeated attempt may hold its namespaces, and asks the node to keep the index of its
 		// reads.
-		l.tx.closed, l.tx.snapshot.mayHold, l.tx.snapshot.pin = l.over, true, a.Number > 1
+		live.tx.snapshot.mayHaveReserved = true
+		live.tx.snapshot.wantsPin = a.Number > 1
 	}
-	return l.tx
+	return live.tx
 }
 
 // settleFailure reports whether the error of a handler counts as a failure. It does not if a read
@@ -324,7 +332,7 @@ func (l *liveAttempt) settleFailure() bool {
 // refuseIfFailing returns ErrInvalid for an action of the function from OnLastFailure. It also logs
 // the reason, because that function cannot return an error. l can be nil.
 func (l *liveAttempt) refuseIfFailing(action string) error {
-	if l == nil || !l.failing.Load() {
+	if l == nil || !l.inLastFailure.Load() {
 		return nil
 	}
 	reason := "OnLastFailure cannot " + action + " with its attempt, because a failed task changes nothing: use a Client"
@@ -332,22 +340,26 @@ func (l *liveAttempt) refuseIfFailing(action string) error {
 	return fmt.Errorf("%w: %s", ErrInvalid, reason)
 }
 
-// addAccess adds the transaction of a handler that has returned to its report.
-func (l *liveAttempt) addAccess(c *api.Complete) {
+// addTxToReport adds the transaction of a handler that has returned to its report.
+func (l *liveAttempt) addTxToReport(report *api.Complete) {
 	l.mu.Lock()
 	tx := l.tx
 	l.mu.Unlock()
 	if tx == nil {
 		return
 	}
-	switch a, outdated := tx.close(); {
-	// A read was outdated, so the handler must run again, and nothing of this attempt counts.
-	case outdated && c.Ending != api.Ending_STOPPED:
-		c.Ending, c.Access, c.Submits, c.Outcome = api.Ending_INCOMPLETE, a, nil, &api.Outcome{}
-	case c.Ending == api.Ending_SUCCESS && len(a.Reads)+len(a.Sets) > 0, c.Ending == api.Ending_BLOCKED:
+	access, outdated := tx.close()
+	isUsed := len(access.Reads)+len(access.Sets) > 0
+	switch {
+	case outdated && report.Ending != api.Ending_STOPPED:
+		// The handler must run again, and nothing of this attempt counts.
+		report.Ending = api.Ending_INCOMPLETE
+		report.Access = access
+		report.Submits, report.Outcome = nil, &api.Outcome{}
+	case report.Ending == api.Ending_SUCCESS && isUsed, report.Ending == api.Ending_BLOCKED:
 		// With BLOCKED, the reads say for which namespaces the task waits.
-		c.Access = a
-	case tx.snapshot.denied && (c.Ending == api.Ending_FAILURE || c.Ending == api.Ending_PERMANENT):
-		c.Access = &api.Access{Reads: a.Reads} // the leader checks them, and fails the task with ErrDenied
+		report.Access = access
+	case tx.snapshot.denied && (report.Ending == api.Ending_FAILURE || report.Ending == api.Ending_PERMANENT):
+		report.Access = &api.Access{Reads: access.Reads} // the leader checks them, and fails the task with ErrDenied
 	}
 }

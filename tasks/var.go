@@ -51,19 +51,19 @@ func (v Var[T]) Name() string { return v.name }
 // In a transaction, Get sees its writes, and returns ErrConflict if an earlier read is outdated.
 // Return that error: the function or handler then runs again.
 func (v Var[T]) Get(ctx context.Context, in Scope) (T, error) {
-	var x T
-	err := in.get(ctx, v.name, &x, gotypes.Exact)
-	return x, err
+	var value T
+	err := in.get(ctx, v.name, &value, gotypes.Exact)
+	return value, err
 }
 
 // Set sets the variable, and creates it if necessary. Errors include ErrInvalid and ErrLimit.
-func (v Var[T]) Set(ctx context.Context, in Scope, x T) error {
-	return in.set(ctx, v.name, reflect.ValueOf(&x).Elem(), gotypes.Exact)
+func (v Var[T]) Set(ctx context.Context, in Scope, value T) error {
+	return in.set(ctx, v.name, reflect.ValueOf(&value).Elem(), gotypes.Exact)
 }
 
 // Push sets the variable in each namespace of a view. A large value travels only once.
-func (v Var[T]) Push(ctx context.Context, to *View, x T) error {
-	return to.push(ctx, v.name, reflect.ValueOf(&x).Elem())
+func (v Var[T]) Push(ctx context.Context, to *View, value T) error {
+	return to.push(ctx, v.name, reflect.ValueOf(&value).Elem())
 }
 
 // Pull returns the value from each namespace of a view, in the order of the view. All values belong

@@ -75,12 +75,12 @@ func (n *Namespace) Get(ctx context.Context, key string, v any) error {
 
 func (n *Namespace) get(ctx context.Context, key string, v any, mode gotypes.Mode) error {
 	err := n.readVariable(ctx, key, func(r *api.Reply) error {
-		a := r.GetVariable()
-		unit, err := n.encodedValue(ctx, a)
+		stored := r.GetVariable()
+		unit, err := n.encodedValue(ctx, stored)
 		if err != nil {
 			return err
 		}
-		err = decode(unit, a, v, mode)
+		err = decode(unit, stored, v, mode)
 		// A MethodError means that a type's own JSON method must run, which takes a task.
 		if _, ok := errors.AsType[*codec.MethodError](err); !ok {
 			return err
@@ -97,8 +97,8 @@ func (n *Namespace) get(ctx context.Context, key string, v any, mode gotypes.Mod
 	return nil
 }
 
-// readVariable passes the answer to a read to use. If the variable changed before use had fetched
-// its chunks, it reads again.
+// readVariable reads a variable, and passes the answer to a callback. If the variable has changed
+// before the callback could fetch its chunks, readVariable reads again.
 func (n *Namespace) readVariable(ctx context.Context, key string, use func(*api.Reply) error) error {
 	if n.snapshot != nil {
 		return n.snapshot.use(variableName{n.name, key}, use)
@@ -111,7 +111,7 @@ func (n *Namespace) readVariable(ctx context.Context, key string, use func(*api.
 		if err := use(r); !errors.Is(err, chunk.ErrMismatch) {
 			return err
 		}
-		if try == maxExportTries {
+		if try == maxReadTries {
 			return fmt.Errorf("%w: the variable kept changing while it was read; try again", ErrConflict)
 		}
 	}
@@ -123,30 +123,30 @@ func (n *Namespace) getCall(key string) *api.Call {
 
 // newVariable returns the Variable for an answer.
 func (n *Namespace) newVariable(ctx context.Context, key string, r *api.Reply) (*Variable, error) {
-	a := r.GetVariable()
-	v := &Variable{Type: a.GetType(), Version: a.GetVersion(), Age: time.Duration(r.Age)}
+	stored := r.GetVariable()
+	v := &Variable{Type: stored.GetType(), Version: stored.GetVersion(), Age: time.Duration(r.Age)}
 	if n.snapshot != nil {
 		v.Index = n.snapshot.index
 	}
-	unit, err := n.encodedValue(ctx, a)
+	unit, err := n.encodedValue(ctx, stored)
 	if err != nil {
 		return nil, err
 	}
-	root := int(a.GetRoot())
-	j, opt, err := variableJSON(unit, root, marshalOptions(a))
+	root := int(stored.GetRoot())
+	encoded, options, err := variableJSON(unit, root, marshalOptions(stored))
 	// A type's own JSON method must run, which takes a task.
 	if _, ok := errors.AsType[*codec.MethodError](err); ok {
-		j, err = n.evaluate(ctx, key)
+		encoded, err = n.evaluate(ctx, key)
 	} else if err == nil {
-		v.Shown = string(valuejson.Display(unit, root, j, valuejson.DefaultViewBytes))
-		v.Warning = gotypes.ForeignJSON(unit, root, opt.Methods)
+		v.Shown = string(valuejson.Display(unit, root, encoded, valuejson.DefaultViewBytes))
+		v.Warning = gotypes.ForeignJSON(unit, root, options.Methods)
 	}
 	if err != nil {
 		return v, valueError(err)
 	}
-	lacking, err := gotypes.CheckShown(unit, root, j, opt) // a warning about data that the JSON lacks
+	lossWarning, err := gotypes.CheckShown(unit, root, encoded, options)
 	if err == nil {
-		v.JSON, v.Warning = j, cmp.Or(lacking, v.Warning)
+		v.JSON, v.Warning = encoded, cmp.Or(lossWarning, v.Warning)
 	}
 	return v, valueError(err)
 }
@@ -165,24 +165,27 @@ func variableJSON(unit []byte, root int, plain valuejson.MarshalOptions) (json.R
 	return j, plain, err
 }
 
-func marshalOptions(a *api.Variable) valuejson.MarshalOptions {
-	return valuejson.MarshalOptions{Methods: func(name, method string) bool { return slices.Contains(a.GetMethods(), name+"."+method) }}
+// marshalOptions returns options that know which JSON methods the namespace's types have.
+func marshalOptions(stored *api.Variable) valuejson.MarshalOptions {
+	return valuejson.MarshalOptions{Methods: func(name, method string) bool { return slices.Contains(stored.GetMethods(), name+"."+method) }}
 }
 
-// encodedValue returns the encoded value. It fetches the chunks of a large one.
-func (n *Namespace) encodedValue(ctx context.Context, a *api.Variable) ([]byte, error) {
-	if a.GetParts() == nil {
-		return a.GetUnit(), nil
+// encodedValue returns the value as a unit, which is farm's own binary encoding. A unit can hold
+// several values, and the root in the answer selects the variable. A large value has Parts instead,
+// the manifest of its chunks, which encodedValue downloads.
+func (n *Namespace) encodedValue(ctx context.Context, stored *api.Variable) ([]byte, error) {
+	if stored.GetParts() == nil {
+		return stored.GetUnit(), nil
 	}
-	if err := memory.ReserveResult(ctx, a.GetParts().GetSize()); err != nil {
+	if err := memory.ReserveResult(ctx, stored.GetParts().GetSize()); err != nil {
 		return nil, err
 	}
-	b, err := n.c.conn.Download(ctx, a.GetParts())
+	b, err := n.c.conn.Download(ctx, stored.GetParts())
 	if err != nil {
 		return nil, err
 	}
 	// Skip is the length of the item's head, before the value.
-	return b[min(int(a.GetSkip()), len(b)):], nil
+	return b[min(int(stored.GetSkip()), len(b)):], nil
 }
 
 // evaluate returns the JSON of a variable. A task in the namespace computes it.

@@ -85,8 +85,11 @@ func (e *ViewError) Error() string {
 			fmt.Fprintf(&b, "; and %d more", len(e.Failed)-i)
 			break
 		}
-		// A colon before the first failure, and semicolons between them.
-		fmt.Fprintf(&b, "%s %v", map[bool]string{true: ":", false: ";"}[i == 0], f)
+		separator := ";"
+		if i == 0 {
+			separator = ":"
+		}
+		fmt.Fprintf(&b, "%s %v", separator, f)
 	}
 	return b.String()
 }
@@ -108,6 +111,7 @@ func (v *View) Each(ctx context.Context, fn func(ctx context.Context, n *Namespa
 
 var errEmptyView = fmt.Errorf("%w: the view has no namespaces", ErrInvalid)
 
+// each is Each, but also passes the position of the namespace in the view.
 func (v *View) each(fn func(i int, n *Namespace) error) error {
 	if len(v.names) == 0 {
 		return errEmptyView
@@ -140,21 +144,22 @@ func (v *View) errorOf(errs []error) error {
 	return nil
 }
 
+// push is Var.Push.
 func (v *View) push(ctx context.Context, key string, from reflect.Value) error {
-	x, err := encode(from, gotypes.Exact)
+	sent, err := encode(from, gotypes.Exact)
 	if errors.Is(err, ErrInvalid) {
 		return err
 	}
 	if err != nil {
 		return v.each(func(_ int, n *Namespace) error { return n.setError(key, err) })
 	}
-	x.isShared = len(v.names) > 1
-	return v.setEach(ctx, key, func(int) *sentValue { return x })
+	sent.isShared = len(v.names) > 1
+	return v.setEach(ctx, key, func(int) *sentValue { return sent })
 }
 
 // setEach sets a variable in each namespace to its value.
 func (v *View) setEach(ctx context.Context, key string, valueOf func(i int) *sentValue) error {
-	ctx, tell := gatherSets(ctx, v.id, key)
+	ctx, tell := collectNamedSets(ctx, v.id, key)
 	defer tell()
 	return v.together(ctx, func(i int, n *Namespace) error { return n.setValue(ctx, key, valueOf(i), &api.SetKey{}) })
 }
@@ -183,6 +188,7 @@ func (v *View) Pull(ctx context.Context, key string) ([]*Variable, error) {
 	return out, err
 }
 
+// pull is Var.Pull.
 func pull[T any](ctx context.Context, v *View, key string) ([]T, error) {
 	out := make([]T, len(v.names))
 	err := v.eachValue(ctx, key, func(i int, n *Namespace) error {

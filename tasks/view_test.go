@@ -29,7 +29,7 @@ func TestPatterns(t *testing.T) {
 		"c{0..1}*":         "c0* c1*",
 		"c[a-c]?":          "c[a-c]?",
 	} {
-		if got, err := patterns(in); err != nil || strings.Join(got, " ") != want {
+		if got, err := expandSelection(in); err != nil || strings.Join(got, " ") != want {
 			t.Errorf("%s: %q, %v", in, got, err)
 		}
 	}
@@ -39,7 +39,7 @@ func TestPatterns(t *testing.T) {
 		"c[": ErrInvalid, "c{0..1000000}": ErrLimit, "c{0..999}{0..9999}": ErrLimit, "c{0..99999999999999999999}": ErrInvalid,
 		"a{1..1000}{1..1000},b": ErrLimit,
 	} {
-		if got, err := patterns(in); !errors.Is(err, want) {
+		if got, err := expandSelection(in); !errors.Is(err, want) {
 			t.Errorf("%s: %d names, %v", in, len(got), err)
 		}
 	}

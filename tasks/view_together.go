@@ -72,7 +72,7 @@ func (v *View) together(ctx context.Context, fn func(i int, n *Namespace) error)
 	for i, name := range v.names {
 		r.turns <- struct{}{}
 		all.Go(func() {
-			guest := &rendezvousGuest{r: r}
+			guest := &rendezvousGuest{rendezvous: r}
 			errs[i] = fn(i, &Namespace{c: v.c, name: name, stale: v.stale, id: v.id, guest: guest})
 			guest.arrive(name, errs[i])
 			<-r.turns
@@ -82,19 +82,19 @@ func (v *View) together(ctx context.Context, fn func(i int, n *Namespace) error)
 	all.Wait()
 	// The farm has committed the change, although the wait for it was interrupted.
 	if r.err == nil && ctx.Err() != nil && errors.Join(errs...) != nil {
-		tellOrWarn(ctx, "the loop still gets the change after its present round")
+		warnUser(ctx, "the loop still gets the change after its present round")
 	}
 	return v.each(func(i int, _ *Namespace) error { return errs[i] })
 }
 
 // rendezvous is the task on which the sets of a view depend.
 type rendezvous struct {
-	held    *reservation
-	turns   chan struct{}  // has a token for each call that does not wait for the others
+	held    *reservation   // keeps the task alive
+	turns   chan struct{}  // limits the calls that work at once; one that waits for the others has no turn
 	missing sync.WaitGroup // namespaces whose set may still come
 
-	once   sync.Once
-	failed string // the first namespace that has failed before its set was accepted
+	failOnce        sync.Once
+	failedNamespace string // the first namespace that has failed before its set was accepted
 
 	ended chan struct{}
 	err   error // read it after ended is closed
@@ -119,17 +119,17 @@ func (r *rendezvous) end(ctx context.Context) {
 	defer close(r.ended)
 	defer r.held.release()
 	r.missing.Wait()
-	if r.failed != "" {
-		r.err = fmt.Errorf("%w: a loop must get the change in all namespaces or in none, and it has failed in %s", ErrConflict, r.failed)
+	if r.failedNamespace != "" {
+		r.err = fmt.Errorf("%w: a loop must get the change in all namespaces or in none, and it has failed in %s", ErrConflict, r.failedNamespace)
 		return
 	}
 	r.err = r.held.c.commit(ctx, r.held.request.Id, &api.Access{})
 	r.held.committed.Store(r.err == nil)
 }
 
-// rendezvousGuest is the share of one namespace in a rendezvous.
+// rendezvousGuest is one namespace that takes part in a rendezvous.
 type rendezvousGuest struct {
-	r          *rendezvous
+	rendezvous *rendezvous
 	hasArrived bool
 }
 
@@ -140,40 +140,39 @@ func (g *rendezvousGuest) arrive(name string, err error) {
 	}
 	g.hasArrived = true
 	if err != nil {
-		g.r.once.Do(func() { g.r.failed = name })
+		g.rendezvous.failOnce.Do(func() { g.rendezvous.failedNamespace = name })
 	}
-	g.r.missing.Done()
+	g.rendezvous.missing.Done()
 }
 
 // sendChange sends a request that changes the namespace. If it is the first set of a rendezvous,
 // sendChange waits for the other namespaces.
 func (n *Namespace) sendChange(ctx context.Context, msg *api.Call) (*api.Reply, error) {
-	g := n.guest
-	if g == nil || g.hasArrived || (msg.GetSet() == nil && msg.GetDelete() == nil) {
+	guest := n.guest
+	if guest == nil || guest.hasArrived || (msg.GetSet() == nil && msg.GetDelete() == nil) {
 		return n.doChange(ctx, msg)
 	}
-	early := proto.CloneOf(msg)
-	if q := early.GetSet(); q != nil {
-		q.Rendezvous = g.r.held.request.Id
+	dependent := proto.CloneOf(msg)
+	if q := dependent.GetSet(); q != nil {
+		q.Rendezvous = guest.rendezvous.held.request.Id
 	} else {
-		early.GetDelete().Rendezvous = g.r.held.request.Id
+		dependent.GetDelete().Rendezvous = guest.rendezvous.held.request.Id
 	}
-	r, err := n.doChange(ctx, early)
+	r, err := n.doChange(ctx, dependent)
 	// The variable's type has changed, and the caller converts the value again.
 	if _, triesAgain := errors.AsType[otherFormError](err); triesAgain {
 		return nil, err
 	}
+	guest.arrive(n.name, err)
 	if err != nil || State(r.GetTask().GetState()).Final() { // an earlier call with its ID can have made the change
-		g.arrive(n.name, err)
 		return r, err
 	}
-	g.arrive(n.name, nil)
 	// Free the turn during the wait, or the later namespaces could never send their sets.
-	<-g.r.turns
-	<-g.r.ended
-	g.r.turns <- struct{}{}
-	if g.r.err != nil {
-		return nil, g.r.err
+	<-guest.rendezvous.turns
+	<-guest.rendezvous.ended
+	guest.rendezvous.turns <- struct{}{}
+	if guest.rendezvous.err != nil {
+		return nil, guest.rendezvous.err
 	}
 	t, err := n.c.farm.WaitTask(ctx, r.GetTask().GetId())
 	if err != nil {
@@ -198,7 +197,7 @@ func (v *View) Frozen(ctx context.Context) ([]*Namespace, error) {
 	}
 	var index uint64
 	if hasLoop {
-		r, err := v.c.conn.Do(ctx, &api.Call{Op: &api.Call_ReadVariables{ReadVariables: &api.ReadVariables{Pin: true}}}, false)
+		r, err := v.c.do(ctx, &api.Call{Op: &api.Call_ReadVariables{ReadVariables: &api.ReadVariables{Pin: true}}})
 		if err != nil {
 			return nil, err
 		}

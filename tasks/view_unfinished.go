@@ -10,7 +10,7 @@ import (
 // warning is only advice, so the read itself reports a farm that does not answer.
 func (v *View) warnOfUnfinishedLoop(ctx context.Context) {
 	if m, _ := v.Messages(ctx); len(m.HalfRounds) > 0 {
-		tellOrWarn(ctx, "%s", warning.UnfinishedLoop(m.HalfRounds[0], m.StoredRounds, ""))
+		warnUser(ctx, "%s", warning.UnfinishedLoop(m.HalfRounds[0], m.StoredRounds, ""))
 	}
 }
 

@@ -17,7 +17,7 @@ const MaxSnooze = 366 * 24 * time.Hour
 //
 // The task fails for good if the attempt has submitted a task or set a variable, because only a
 // success commits these. To keep them, succeed and submit the next step with a Delay.
-func Snooze(d time.Duration) error { return &snoozeError{d: min(max(d, 0), MaxSnooze)} }
+func Snooze(d time.Duration) error { return &snoozeError{delay: min(max(d, 0), MaxSnooze)} }
 
 // WaitForChange returns an error with which a handler waits until a namespace changes that it has
 // read with [Attempt.Tx], but at most until the given time. A zero time means no limit. The task
@@ -35,7 +35,7 @@ func WaitForChange(until time.Time) error { return &snoozeError{forChange: true,
 
 // snoozeError is the error of Snooze or WaitForChange.
 type snoozeError struct {
-	d         time.Duration
+	delay     time.Duration
 	forChange bool
 	until     time.Time
 }
@@ -44,41 +44,48 @@ func (e *snoozeError) Error() string {
 	if e.forChange {
 		return "waits for a change"
 	}
-	return fmt.Sprintf("put off for %v", e.d)
+	return fmt.Sprintf("put off for %v", e.delay)
 }
 
 // fill makes a report postpone its task.
-func (e *snoozeError) fill(c *api.Complete) {
-	c.Ending, c.Wait, c.Outcome = api.Ending_SNOOZED, int64(e.d), &api.Outcome{}
+func (e *snoozeError) fill(report *api.Complete) {
+	report.Ending = api.Ending_SNOOZED
+	report.Wait = int64(e.delay)
+	report.Outcome = &api.Outcome{}
 	if e.forChange {
-		c.Ending = api.Ending_BLOCKED
+		report.Ending = api.Ending_BLOCKED
 	}
 	if !e.until.IsZero() {
-		c.Until = e.until.UnixNano()
+		report.Until = e.until.UnixNano()
 	}
 }
 
-// checkSnooze returns the error with which an attempt ends whose handler has returned e.
-func (a *assignment) checkSnooze(e *snoozeError) error {
-	changes, hasRead := a.visible.live.uncommitted()
-	now, limited := a.visible.Now(), !e.until.IsZero()
+// checkSnooze checks the error of Snooze or WaitForChange that a handler has returned. It returns
+// the error with which the attempt ends: the same one, an adjusted wait, or a final failure.
+func (a *assignment) checkSnooze(snooze *snoozeError) error {
+	changes, hasRead := a.public.live.uncommitted()
+	if !snooze.forChange {
+		if changes != "" {
+			return DoNotRetry(fmt.Errorf("%w: Snooze would discard %s: snooze first, or succeed and submit the next step with a Delay", ErrInvalid, changes))
+		}
+		return snooze
+	}
+	now := a.public.Now()
+	hasLimit := !snooze.until.IsZero()
 	switch {
-	case !e.forChange && changes != "":
-		return DoNotRetry(fmt.Errorf("%w: Snooze would discard %s: snooze first, or succeed and submit the next step with a Delay", ErrInvalid, changes))
-	case !e.forChange: // a valid Snooze
 	case changes != "":
 		return DoNotRetry(fmt.Errorf("%w: WaitForChange would discard %s: wait first, or succeed and submit a task that waits", ErrInvalid, changes))
-	case limited && !e.until.After(time.Unix(0, a.Assign.Now)):
-		return DoNotRetry(errors.New("the handler waits for a change until " + e.until.UTC().Format(time.RFC3339) + ", but that time has passed"))
+	case hasLimit && !snooze.until.After(time.Unix(0, a.Assign.Now)):
+		return DoNotRetry(errors.New("the handler waits for a change until " + snooze.until.UTC().Format(time.RFC3339) + ", but that time has passed"))
 	// Without a read, only the time can end the wait.
-	case !hasRead && limited:
-		return Snooze(e.until.Sub(now))
+	case !hasRead && hasLimit:
+		return Snooze(snooze.until.Sub(now))
 	case !hasRead:
 		return DoNotRetry(fmt.Errorf("%w: WaitForChange would wait for ever, because the handler has read nothing with Attempt.Tx", ErrInvalid))
-	case e.until.Sub(now) > MaxSnooze:
+	case snooze.until.Sub(now) > MaxSnooze:
 		return WaitForChange(now.Add(MaxSnooze))
 	}
-	return e
+	return snooze
 }
 
 // uncommitted describes the subtasks and writes of the attempt, and reports whether it has read a

@@ -91,7 +91,7 @@ type watch struct {
 	client *Client
 	id     string
 	state  State // last state that was yielded
-	// When the first stream failed after the last message; zero while a stream works.
+	// brokenSince is the time of the first failure since the last message, or zero.
 	brokenSince  time.Time
 	nextPosition map[outputKey]uint64 // position after the yielded output; positions begin at 1
 }
@@ -108,19 +108,19 @@ const MaxOutput = 16 << 20
 
 // stream watches the task on one stream. It returns nil after the last event, or if the consumer
 // wants no more.
-func (w *watch) stream(ctx context.Context, tell func(Event) bool) error {
+func (w *watch) stream(ctx context.Context, yield func(Event) bool) error {
 	node, err := w.client.conn.Current(ctx)
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	in, err := api.NewFarmClient(node.Channel).Watch(w.client.conn.WithCluster(ctx), &api.WatchRequest{Id: w.id, LargeResults: true})
+	events, err := api.NewFarmClient(node.Channel).Watch(w.client.conn.WithCluster(ctx), &api.WatchRequest{Id: w.id, LargeResults: true})
 	if err != nil {
 		return err
 	}
 	for {
-		m, err := in.Recv()
+		m, err := events.Recv()
 		if errors.Is(err, io.EOF) {
 			return io.ErrUnexpectedEOF // the stream ended before the last event
 		}
@@ -132,12 +132,13 @@ func (w *watch) stream(ctx context.Context, tell func(Event) bool) error {
 		if !ok {
 			continue
 		}
-		if !tell(e) || e.Task != nil {
+		if !yield(e) || e.Task != nil {
 			return nil
 		}
 	}
 }
 
+// event converts a message of the stream. It reports false for one that has nothing new.
 func (w *watch) event(ctx context.Context, m *api.Event) (e Event, ok bool) {
 	switch m := m.Event.(type) {
 	case *api.Event_State:
@@ -176,21 +177,22 @@ func (w *watch) event(ctx context.Context, m *api.Event) (e Event, ok bool) {
 // The yielded output has no gaps: if a piece is missing, outputAfter drops the later pieces, and
 // the finished task has the rest. But beyond MaxOutput the finished task has no more, and then the
 // output continues at the next line.
-func (w *watch) outputAfter(p outputKey, at uint64, data []byte) []byte {
-	next, end := max(w.nextPosition[p], 1), at+uint64(len(data))
+func (w *watch) outputAfter(key outputKey, at uint64, data []byte) []byte {
+	next := max(w.nextPosition[key], 1)
+	end := at + uint64(len(data))
 	switch {
 	case end <= next: // all of it was yielded
 		return nil
 	case at < next:
 		data = data[next-at:]
 	case at > next: // a piece is missing before data
-		line := bytes.IndexByte(data, '\n') + 1
-		if next <= MaxOutput || line == 0 {
+		nextLine := bytes.IndexByte(data, '\n') + 1
+		if next <= MaxOutput || nextLine == 0 {
 			return nil
 		}
-		data = data[line:]
+		data = data[nextLine:]
 	}
-	w.nextPosition[p] = end
+	w.nextPosition[key] = end
 	return data
 }
 
