@@ -38,10 +38,11 @@ func (r *Request) writeArray(ctx context.Context, out *tablefile.Output, inPlace
 func (r *Request) buildArray(ctx context.Context, file *os.File) error {
 	var w *npy.Writer
 	begin := func() error {
-		w = npy.NewWriter(limitedFile{file, r})
+		w = npy.NewWriter(limitedFile{File: file, request: r})
 		return nil
 	}
-	err := r.scan(ctx, false, begin, func(row *tasks.Row) error {
+	const mayLack = false // an array needs the variable in each namespace
+	err := r.scan(ctx, mayLack, begin, func(row *tasks.Row) error {
 		v, err := gotypes.Numbers(row.Values[0].Unit, row.Values[0].Root)
 		if _, ok := errors.AsType[*codec.MismatchError](err); ok {
 			err = fmt.Errorf("%w; a table, such as a .parquet file, can hold it", err)
@@ -49,7 +50,7 @@ func (r *Request) buildArray(ctx context.Context, file *os.File) error {
 		if err == nil {
 			err = r.addToArray(w, v)
 		}
-		return inVariable(err, r.variables[0], row.Namespace)
+		return errorInVariable(err, r.variables[0], row.Namespace)
 	})
 	if err != nil {
 		return err
@@ -58,12 +59,12 @@ func (r *Request) buildArray(ctx context.Context, file *os.File) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", r.variables[0], err)
 	}
-	return file.Truncate(size) // an earlier try can have written more
+	return file.Truncate(size) // a scan that has started over can have left more bytes
 }
 
 func (r *Request) addToArray(w *npy.Writer, v reflect.Value) error {
 	switch {
-	case r.elements:
+	case r.perElement:
 		return w.AppendElements(v)
 	case r.Single && len(r.view.Names()) == 1:
 		return w.Set(v)
@@ -71,8 +72,8 @@ func (r *Request) addToArray(w *npy.Writer, v reflect.Value) error {
 	return w.Append(v)
 }
 
-// limitedFile applies MaxBytes to an array. That can be far larger than its stored values, whose
-// rows can share their memory.
+// limitedFile applies MaxBytes to an array. An array can be far larger than its stored values,
+// whose rows can share their memory.
 type limitedFile struct {
 	*os.File
 	request *Request

@@ -34,9 +34,9 @@ import (
 // Request describes the content of a file. Create it with [Get] or [Gather].
 type Request struct {
 	Options
-	view      *tasks.View
-	variables []string
-	elements  bool // each element is a row, and not each namespace
+	view       *tasks.View
+	variables  []string
+	perElement bool // each element is a row, and not each namespace
 }
 
 // Options are the options of a Request. The zero value is valid.
@@ -64,7 +64,7 @@ func Get(v *tasks.View, variables ...string) *Request {
 // Gather returns the request for one row for each element of a list that is distributed over a
 // view. A variable that is no list gives one row.
 func Gather(v *tasks.View, variable string) *Request {
-	return &Request{view: v, variables: []string{variable}, elements: true}
+	return &Request{view: v, variables: []string{variable}, perElement: true}
 }
 
 // Save writes the file. It replaces an old file only when the new one is complete. The notes are
@@ -75,7 +75,7 @@ func Gather(v *tasks.View, variable string) *Request {
 // or array, or if the file would lack a part of them. Other errors include tasks.ErrLimit, and
 // tasks.ErrConflict if the farm cannot keep one moment.
 func (r *Request) Save(ctx context.Context, path string) (notes []string, err error) {
-	content, err := r.contentOf(path)
+	content, err := r.formatOf(path)
 	if err != nil {
 		return nil, err
 	}
@@ -84,7 +84,8 @@ func (r *Request) Save(ctx context.Context, path string) (notes []string, err er
 		return nil, err
 	}
 	defer out.Discard()
-	if notes, err = r.write(ctx, out, content, out.Replaces()); err != nil {
+	isSeekable := out.Replaces() // the output is a new file, which takes the place of the path
+	if notes, err = r.write(ctx, out, content, isSeekable); err != nil {
 		return nil, err
 	}
 	return notes, out.Commit()
@@ -94,7 +95,7 @@ func (r *Request) Save(ctx context.Context, path string) (notes []string, err er
 // vanishes when the caller closes it. So a server knows all errors and the size before it begins
 // its answer.
 func (r *Request) Open(ctx context.Context, name string) (file *os.File, notes []string, err error) {
-	content, err := r.contentOf(name)
+	content, err := r.formatOf(name)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -105,7 +106,8 @@ func (r *Request) Open(ctx context.Context, name string) (file *os.File, notes [
 	if err != nil {
 		return nil, nil, err
 	}
-	if notes, err = r.write(ctx, out, content, true); err == nil {
+	const isSeekable = true
+	if notes, err = r.write(ctx, out, content, isSeekable); err == nil {
 		_, err = file.Seek(0, io.SeekStart)
 	}
 	if err != nil {
@@ -118,11 +120,13 @@ func (r *Request) Open(ctx context.Context, name string) (file *os.File, notes [
 // Check returns the error that Save would return for the name of the file and those of the
 // variables. It asks no farm.
 func (r *Request) Check(name string) error {
-	_, err := r.contentOf(name)
+	_, err := r.formatOf(name)
 	return err
 }
 
-func (r *Request) contentOf(name string) (records.Output, error) {
+// formatOf returns the format and the compression that the name of a file selects. It also checks
+// the names of the variables.
+func (r *Request) formatOf(name string) (records.Output, error) {
 	content, err := records.VariableOutputOf(name)
 	switch sorted := slices.Sorted(slices.Values(r.variables)); {
 	case err != nil: // err is reported below
@@ -148,7 +152,7 @@ func (r *Request) write(ctx context.Context, out *tablefile.Output, content reco
 		notes, err = r.writeRows(ctx, out, content)
 	}
 	if err != nil {
-		return nil, withKind(err)
+		return nil, withSentinel(err)
 	}
 	return notes, out.Finish()
 }
@@ -161,20 +165,22 @@ func (r *Request) scan(ctx context.Context, mayLack bool, begin func() error, ad
 		if err := begin(); err != nil {
 			return err
 		}
-		isFound, size := make([]bool, len(r.variables)), int64(0)
+		isFound := make([]bool, len(r.variables)) // for each variable: some namespace has it
+		var size int64
 		for row, err := range s.Rows(ctx) {
 			if err != nil {
 				return err
 			}
-			for i, x := range row.Values {
-				isMissing := errors.Is(x.Err, tasks.ErrNotFound)
+			for i, value := range row.Values {
+				isMissing := errors.Is(value.Err, tasks.ErrNotFound)
 				if isMissing && !row.Exists {
 					return fmt.Errorf("%w: there is no namespace %s", tasks.ErrNotFound, row.Namespace)
 				}
-				if x.Err != nil && !(isMissing && mayLack) {
-					return x.Err
+				if value.Err != nil && !(isMissing && mayLack) {
+					return value.Err
 				}
-				isFound[i], size = isFound[i] || !isMissing, size+int64(len(x.Unit))
+				isFound[i] = isFound[i] || !isMissing
+				size += int64(len(value.Unit)) // Unit is the encoded value
 			}
 			if err := r.checkSize(size); err != nil {
 				return err
@@ -197,21 +203,22 @@ func (r *Request) checkSize(size int64) error {
 	return nil
 }
 
-// inVariable adds the place of a value to an error, which can be nil.
-func inVariable(err error, variable, namespace string) error {
+// errorInVariable adds the place of a value to an error, which can be nil.
+func errorInVariable(err error, variable, namespace string) error {
 	if err == nil {
 		return nil
 	}
 	return fmt.Errorf("%s in %s: %w", variable, namespace, err)
 }
 
-// withKind adds tasks.ErrLimit or tasks.ErrInvalid to the errors of values and formats.
-func withKind(err error) error {
+// withSentinel adds tasks.ErrLimit or tasks.ErrInvalid to the errors of values and formats.
+func withSentinel(err error) error {
 	_, isLarge := errors.AsType[*codec.LimitError](err)
 	_, isMismatch := errors.AsType[*codec.MismatchError](err)
 	_, isCycle := errors.AsType[*codec.CycleError](err)
 	switch {
-	case errors.Is(err, tasks.ErrLimit): // it already has its kind
+	case errors.Is(err, tasks.ErrLimit): // it already has its sentinel
+		return err
 	case isLarge, headroom.IsRefusal(err), errors.Is(err, records.ErrLimit), errors.Is(err, npy.ErrLimit):
 		return fmt.Errorf("%w: %w", tasks.ErrLimit, err)
 	case isMismatch, isCycle, errors.Is(err, npy.ErrInvalid):

@@ -18,11 +18,13 @@ import (
 	"farm/tasks"
 )
 
-// rowFile turns the values of a request into the rows of one file.
+// rowFile turns the values of a request into the rows of one file. It takes two passes. The scan
+// copies the values into the spool, and finds the types of the columns. eachRow then reads the
+// spool, and encodes each row as JSON, from which all formats are written.
 type rowFile struct {
 	*Request
 	content records.Output
-	stored  *spool
+	spool   *spool
 	columns []*valuejson.Rows // for each variable
 	notes   []string
 	isNoted []bool // for each variable: a note says that its JSON methods do not run
@@ -31,12 +33,12 @@ type rowFile struct {
 // writeRows writes a table or JSON.
 func (r *Request) writeRows(ctx context.Context, out *tablefile.Output, content records.Output) (notes []string, err error) {
 	f := &rowFile{Request: r, content: content}
-	if f.stored, err = newSpool(); err != nil {
+	if f.spool, err = newSpool(); err != nil {
 		return nil, err
 	}
-	defer f.stored.file.Close()
-	// With Get, a namespace may lack a variable.
-	if err := r.scan(ctx, !r.elements, f.begin, f.add); err != nil {
+	defer f.spool.file.Close()
+	mayLack := !r.perElement // with Get, a namespace may lack a variable
+	if err := r.scan(ctx, mayLack, f.begin, f.add); err != nil {
 		return nil, err
 	}
 	switch {
@@ -50,47 +52,51 @@ func (r *Request) writeRows(ctx context.Context, out *tablefile.Output, content 
 	return f.notes, err
 }
 
+// begin discards what an earlier scan has collected.
 func (f *rowFile) begin() error {
-	f.columns, f.notes, f.isNoted = nil, nil, make([]bool, len(f.variables))
+	f.columns, f.notes = nil, nil
+	f.isNoted = make([]bool, len(f.variables))
 	for range f.variables {
-		f.columns = append(f.columns, valuejson.NewRows(valuejson.RowOptions{Elements: f.elements, Column: records.ColumnOfTag}))
+		f.columns = append(f.columns, valuejson.NewRows(valuejson.RowOptions{Elements: f.perElement, Column: records.ColumnOfTag}))
 	}
-	return f.stored.reset()
+	return f.spool.reset()
 }
 
 // add keeps the values of a namespace. In a table it also checks that they share their columns with
 // the earlier ones.
 func (f *rowFile) add(row *tasks.Row) error {
-	for i, x := range row.Values {
-		if x.Err != nil {
+	for i, value := range row.Values {
+		if value.Err != nil { // the namespace lacks the variable
 			continue
 		}
-		f.noteMethods(i, x)
+		f.noteMethods(i, value)
 		if !f.content.IsTable() {
 			continue
 		}
-		err := f.columns[i].Survey(x.Unit, x.Root, row.Namespace)
+		err := f.columns[i].Survey(value.Unit, value.Root, row.Namespace)
 		if _, ok := errors.AsType[*codec.MismatchError](err); ok {
 			err = fmt.Errorf("%w; a .jsonl file holds values of any types", err)
 		}
 		if err != nil {
-			return inVariable(err, f.variables[i], row.Namespace)
+			return errorInVariable(err, f.variables[i], row.Namespace)
 		}
 	}
-	return f.stored.add(row)
+	return f.spool.add(row)
 }
 
 // noteMethods tells the user if a variable has a type whose JSON differs from its stored form.
-func (f *rowFile) noteMethods(variable int, x tasks.StoredValue) {
-	if len(x.Methods) == 0 || f.isNoted[variable] {
+func (f *rowFile) noteMethods(variable int, value tasks.StoredValue) {
+	if len(value.Methods) == 0 || f.isNoted[variable] {
 		return
 	}
-	hasMethod := func(name, method string) bool { return slices.Contains(x.Methods, name+"."+method) }
-	if note := gotypes.ForeignJSON(x.Unit, x.Root, hasMethod); note != "" {
-		f.notes, f.isNoted[variable] = append(f.notes, f.variables[variable]+": "+note), true
+	hasMethod := func(name, method string) bool { return slices.Contains(value.Methods, name+"."+method) }
+	if note := gotypes.ForeignJSON(value.Unit, value.Root, hasMethod); note != "" {
+		f.notes = append(f.notes, f.variables[variable]+": "+note)
+		f.isNoted[variable] = true
 	}
 }
 
+// writeTable collects the JSON rows in a records.Table, from which the output writes its format.
 func (f *rowFile) writeTable(ctx context.Context, out *tablefile.Output) error {
 	table, err := records.NewTable()
 	if err != nil {
@@ -103,7 +109,8 @@ func (f *rowFile) writeTable(ctx context.Context, out *tablefile.Output) error {
 	if err := f.writeLines(ctx, table); err != nil {
 		return err
 	}
-	defer context.AfterFunc(ctx, func() { table.Close() })() // interrupts the writer
+	stop := context.AfterFunc(ctx, func() { table.Close() }) // interrupts the writer
+	defer stop()
 	notes, err := out.WriteTable(table, f.RawCSV)
 	f.notes = append(f.notes, notes...)
 	return cmp.Or(ctx.Err(), err)
@@ -123,11 +130,11 @@ func (f *rowFile) writeLines(ctx context.Context, to io.Writer) error {
 func (f *rowFile) writeList(ctx context.Context, to io.Writer) error {
 	var text []byte
 	// The first row gets "[" before it. Without a row, end writes the whole empty list.
-	before, end := "[", "[]\n"
+	separator, end := "[", "[]\n"
 	err := f.eachRow(ctx, func(row []byte) error {
-		text = append(append(text[:0], before...), row...)
+		text = append(append(text[:0], separator...), row...)
 		_, err := to.Write(text)
-		before, end = ",", "]\n"
+		separator, end = ",", "]\n"
 		return err
 	})
 	if err == nil {
@@ -148,11 +155,13 @@ func (f *rowFile) eachRow(ctx context.Context, use func(row []byte) error) error
 	}
 	var object []byte
 	nameColumn := f.nameColumn()
-	return f.stored.each(len(f.variables), func(row *tasks.Row) error {
-		if f.elements {
+	return f.spool.each(len(f.variables), func(row *tasks.Row) error {
+		if f.perElement {
 			return f.writeValue(row, 0, emit)
 		}
-		object = plainjson.AppendText(appendKey(object[:0], '{', nameColumn), row.Namespace)
+		// The row of a namespace is an object with its name, and a member for each variable.
+		object = appendKey(object[:0], '{', nameColumn)
+		object = plainjson.AppendText(object, row.Namespace)
 		for i, variable := range f.variables {
 			err := f.writeValue(row, i, func(cell []byte) error {
 				object = append(appendKey(object, ',', variable), cell...)
@@ -167,6 +176,7 @@ func (f *rowFile) eachRow(ctx context.Context, use func(row []byte) error) error
 	})
 }
 
+// appendKey appends the byte before, the key of a JSON object's member, and a colon.
 func appendKey(object []byte, before byte, key string) []byte {
 	return append(plainjson.AppendText(append(object, before), key), ':')
 }
@@ -174,18 +184,18 @@ func appendKey(object []byte, before byte, key string) []byte {
 // writeValue passes the rows or the table cell of a variable to a callback, unless the namespace
 // lacks the variable.
 func (f *rowFile) writeValue(row *tasks.Row, variable int, each func([]byte) error) error {
-	x := row.Values[variable]
-	if len(x.Unit) == 0 {
+	value := row.Values[variable]
+	if len(value.Unit) == 0 {
 		return nil
 	}
-	losses, err := f.columns[variable].Write(x.Unit, x.Root, each)
+	losses, err := f.columns[variable].Write(value.Unit, value.Root, each)
 	if e, ok := errors.AsType[*codec.LimitError](err); ok && e.What == "MaxBytes" {
 		err = fmt.Errorf("%w: the JSON of a row has more than %d bytes; gather writes a row for each element, and .npy holds a whole array", tasks.ErrLimit, e.Limit)
 	}
 	if lacking := valuejson.DataLosses(losses); err == nil && len(lacking) > 0 {
 		err = fmt.Errorf("%w: the file is not written, because it would lose data: %s", tasks.ErrInvalid, strings.Join(lacking, "; "))
 	}
-	return inVariable(err, f.variables[variable], row.Namespace)
+	return errorInVariable(err, f.variables[variable], row.Namespace)
 }
 
 // nameColumn returns the name of the column with the namespaces. It differs from each variable also

@@ -9,7 +9,7 @@ import (
 
 // rowSchema returns the schema of the rows of a table.
 func (f *rowFile) rowSchema() *records.Schema {
-	if f.elements {
+	if f.perElement {
 		row := f.schemaOf(f.columns[0].Type(), f.variables[0])
 		return withUntypedColumns(row)
 	}
@@ -33,27 +33,27 @@ func withUntypedColumns(row *records.Schema) *records.Schema {
 }
 
 // schemaOf returns the schema for a column or a part of it. place names it in notes.
-func (f *rowFile) schemaOf(c *valuejson.Column, place string) *records.Schema {
-	switch c.Kind {
+func (f *rowFile) schemaOf(column *valuejson.Column, place string) *records.Schema {
+	switch column.Kind {
 	case valuejson.BoolColumn:
 		return &records.Schema{Kind: records.Bool}
 	case valuejson.NumberColumn:
-		return numberSchema(c)
+		return numberSchema(column)
 	case valuejson.DurationColumn:
 		return &records.Schema{Kind: records.Integer, Bits: 64, Duration: true}
 	case valuejson.TimeColumn:
-		return f.timeSchema(c, place)
+		return f.timeSchema(column, place)
 	case valuejson.TextColumn:
 		return &records.Schema{Kind: records.String}
 	case valuejson.BytesColumn:
 		return &records.Schema{Kind: records.Bytes}
 	case valuejson.ListColumn:
-		return &records.Schema{Kind: records.List, Elem: f.schemaOf(c.Elem, place)}
+		return &records.Schema{Kind: records.List, Elem: f.schemaOf(column.Elem, place)}
 	case valuejson.MapColumn:
-		return &records.Schema{Kind: records.Map, Key: numberSchema(c), Elem: f.schemaOf(c.Elem, place)}
+		return &records.Schema{Kind: records.Map, Key: numberSchema(column), Elem: f.schemaOf(column.Elem, place)}
 	case valuejson.StructColumn:
 		s := &records.Schema{Kind: records.Struct}
-		for _, field := range c.Fields {
+		for _, field := range column.Fields {
 			s.Fields = append(s.Fields, records.SchemaField{Name: field.Name, Schema: f.schemaOf(field, place+"."+field.Name)})
 		}
 		return s
@@ -63,8 +63,8 @@ func (f *rowFile) schemaOf(c *valuejson.Column, place string) *records.Schema {
 }
 
 // numberSchema returns the schema for the numbers in a column, or for the keys of its maps.
-func numberSchema(c *valuejson.Column) *records.Schema {
-	switch size, isFloat, isUnsigned := c.Number(); {
+func numberSchema(column *valuejson.Column) *records.Schema {
+	switch size, isFloat, isUnsigned := column.Number(); {
 	case size == 0: // the keys of a map are no integers
 		return &records.Schema{Kind: records.String}
 	case isFloat:
@@ -75,13 +75,13 @@ func numberSchema(c *valuejson.Column) *records.Schema {
 }
 
 // timeSchema returns a schema with which Parquet keeps each digit of the times in a column.
-func (f *rowFile) timeSchema(c *valuejson.Column, place string) *records.Schema {
+func (f *rowFile) timeSchema(column *valuejson.Column, place string) *records.Schema {
 	// HasRemoteTime: a time lies outside the years 1677 to 2262.
-	if f.content.Format == records.Parquet && c.HasNanoseconds && c.HasRemoteTime {
+	if f.content.Format == records.Parquet && column.HasNanoseconds && column.HasRemoteTime {
 		const note = "the times in %s are texts, because Parquet has nanoseconds only for the years 1677 to 2262; " +
 			"a *time.Time can be nil instead of zero"
 		f.notes = append(f.notes, fmt.Sprintf(note, place))
 		return &records.Schema{Kind: records.String}
 	}
-	return &records.Schema{Kind: records.Time, Precise: c.HasNanoseconds}
+	return &records.Schema{Kind: records.Time, Precise: column.HasNanoseconds}
 }

@@ -21,7 +21,7 @@ import (
 // varints.
 type spool struct {
 	file       *os.File
-	out        *bufio.Writer // keeps an error for the next call
+	out        *bufio.Writer // repeats its first error, so only the last write needs a check
 	namespaces int
 }
 
@@ -43,10 +43,10 @@ func (s *spool) add(row *tasks.Row) error {
 	s.namespaces++
 	s.addNumber(len(row.Namespace))
 	_, err := s.out.WriteString(row.Namespace)
-	for _, x := range row.Values {
-		s.addNumber(x.Root)
-		s.addNumber(len(x.Unit))
-		_, err = s.out.Write(x.Unit)
+	for _, value := range row.Values {
+		s.addNumber(value.Root)
+		s.addNumber(len(value.Unit))
+		_, err = s.out.Write(value.Unit)
 	}
 	return err
 }
@@ -55,21 +55,22 @@ func (s *spool) addNumber(n int) {
 	_, _ = s.out.Write(binary.AppendUvarint(s.out.AvailableBuffer(), uint64(n)))
 }
 
-// each calls f with each namespace, whose values have only Unit and Root. They are valid until f
-// returns.
-func (s *spool) each(variables int, f func(*tasks.Row) error) error {
+// each calls use with each namespace, whose values have only Unit and Root. They are valid until
+// use returns.
+func (s *spool) each(variables int, use func(*tasks.Row) error) error {
 	if err := s.out.Flush(); err != nil {
 		return err
 	}
 	_, err := s.file.Seek(0, io.SeekStart)
 	in := bufio.NewReaderSize(s.file, records.BufferBytes)
-	number := func() int {
+	// Both functions add their errors to err, which is checked once for each namespace.
+	readNumber := func() int {
 		n, readErr := binary.ReadUvarint(in)
 		err = errors.Join(err, readErr)
 		return int(n)
 	}
-	bytes := func(buffer []byte) []byte {
-		n := number()
+	readBytes := func(buffer []byte) []byte {
+		n := readNumber()
 		buffer = slices.Grow(buffer[:0], n)[:n]
 		_, readErr := io.ReadFull(in, buffer)
 		err = errors.Join(err, readErr)
@@ -77,13 +78,14 @@ func (s *spool) each(variables int, f func(*tasks.Row) error) error {
 	}
 	row := &tasks.Row{Values: make([]tasks.StoredValue, variables)}
 	for n := 0; n < s.namespaces && err == nil; n++ {
-		row.Namespace = string(bytes(nil))
+		row.Namespace = string(readBytes(nil))
 		for i := range row.Values {
-			x := &row.Values[i]
-			x.Root, x.Unit = number(), bytes(x.Unit)
+			value := &row.Values[i]
+			value.Root = readNumber()
+			value.Unit = readBytes(value.Unit)
 		}
 		if err == nil {
-			err = f(row)
+			err = use(row)
 		}
 	}
 	return err

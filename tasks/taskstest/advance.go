@@ -42,13 +42,13 @@ func (c *clock) advance(d time.Duration) {
 	defer func() { <-c.advancing }()
 	c.staysBusy = false
 	end := c.node.Now() + int64(d)
-	for last := false; !last; {
+	for reachedEnd := false; !reachedEnd; {
 		var step time.Duration
-		c.whenQuiescent(func(s *scheduler.State) {
-			last = c.node.Now() >= end
-			step = time.Duration(max(c.nextDue(s, end)-c.node.Now(), 0))
+		c.whenQuiescent(func(state *scheduler.State) {
+			reachedEnd = c.node.Now() >= end // the last pass skips nothing, and runs what is due at the end
+			step = time.Duration(max(c.nextDue(state, end)-c.node.Now(), 0))
 			c.node.Skip(step) // first, because a handler that times out reports at once, and must get the new time
-			for _, w := range localWorkers(s) {
+			for _, w := range localWorkers(state) {
 				w.Skip(step)
 			}
 		})
@@ -56,18 +56,18 @@ func (c *clock) advance(d time.Duration) {
 			return // the farm is closed
 		}
 	}
-	c.whenQuiescent(func(*scheduler.State) {})
+	c.whenQuiescent(func(*scheduler.State) {}) // waits for the handlers that the last pass has started
 }
 
 // nextDue returns the next time at which something is due, but at most end.
-func (c *clock) nextDue(s *scheduler.State, end int64) int64 {
+func (c *clock) nextDue(state *scheduler.State, end int64) int64 {
 	next := end
-	for _, at := range []int64{s.NextSchedule(), s.NextDeadline()} {
+	for _, at := range []int64{state.NextSchedule(), state.NextDeadline()} {
 		if at != 0 { // 0 means that nothing is due
 			next = min(next, at)
 		}
 	}
-	for _, w := range localWorkers(s) {
+	for _, w := range localWorkers(state) {
 		if wait, found := w.NextDue(); found {
 			next = min(next, c.node.Now()+int64(wait))
 		}
@@ -76,8 +76,8 @@ func (c *clock) nextDue(s *scheduler.State, end int64) int64 {
 }
 
 // localWorkers returns the workers that run in this process.
-func localWorkers(s *scheduler.State) (list []timeskip.Worker) {
-	for _, w := range s.Workers() {
+func localWorkers(state *scheduler.State) (list []timeskip.Worker) {
+	for _, w := range state.Workers() {
 		if local := localWorker(w); local != nil {
 			list = append(list, local)
 		}
@@ -92,12 +92,13 @@ func localWorker(w *record.Worker) timeskip.Worker {
 // whenQuiescent calls fn with a state in which all workers are quiescent, or with any state once
 // staysBusy is set.
 func (c *clock) whenQuiescent(fn func(*scheduler.State)) {
-	for began := time.Now(); ; c.staysBusy = time.Since(began) > maxBusyTime {
+	began := time.Now()
+	for {
 		called := false
-		c.node.View(func(s *scheduler.State) {
-			called = c.staysBusy || c.isQuiescent(s)
+		c.node.View(func(state *scheduler.State) {
+			called = c.staysBusy || c.isQuiescent(state)
 			if called {
-				fn(s)
+				fn(state)
 			}
 		})
 		if called {
@@ -107,17 +108,18 @@ func (c *clock) whenQuiescent(fn func(*scheduler.State)) {
 		case <-c.node.Changed():
 		case <-time.After(quiescencePoll):
 		}
+		c.staysBusy = time.Since(began) > maxBusyTime
 	}
 }
 
 // isQuiescent reports whether all workers are quiescent. A worker in another process is quiescent
 // when it has had each of its attempts for timeskip.Wait.
-func (c *clock) isQuiescent(s *scheduler.State) bool {
+func (c *clock) isQuiescent(state *scheduler.State) bool {
 	quiescent := true
 	remote := map[timeskip.Attempt]bool{}
-	for _, w := range s.Workers() {
+	for _, w := range state.Workers() {
 		view := timeskip.View{Slots: int(w.Slots), Attempts: map[timeskip.Attempt]bool{}}
-		for _, t := range s.Assigned(w.ID) {
+		for _, t := range state.Assigned(w.ID) {
 			view.Attempts[timeskip.Attempt{Task: t.ID, Number: t.Attempt}] = t.Cancelling
 		}
 		if local := localWorker(w); local != nil {
@@ -126,6 +128,7 @@ func (c *clock) isQuiescent(s *scheduler.State) bool {
 			maps.Copy(remote, view.Attempts)
 		}
 	}
+	// Forget the remote attempts that have ended, and start the wait for new ones.
 	maps.DeleteFunc(c.remoteSince, func(a timeskip.Attempt, _ time.Time) bool {
 		_, assigned := remote[a]
 		return !assigned

@@ -102,7 +102,10 @@ func (f *Farm) Serve(mux *tasks.Mux, o tasks.WorkerOptions) (stop func() error) 
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- f.client.Serve(ctx, mux, o) }()
-	stop = sync.OnceValue(func() error { cancel(); return <-ended })
+	stop = sync.OnceValue(func() error {
+		cancel()
+		return <-ended
+	})
 	limit := time.NewTimer(startTimeout)
 	defer limit.Stop()
 	for !f.node.Attached(o.Name) {
@@ -127,14 +130,14 @@ func (f *Farm) Settled(ctx context.Context, id string) (*tasks.Info, error) {
 	tick := time.NewTicker(settledPoll)
 	defer tick.Stop()
 	for {
-		i, err := f.client.Get(ctx, id)
-		if err != nil || i.State != tasks.Running {
-			return i, err
+		info, err := f.client.Get(ctx, id)
+		if err != nil || info.State != tasks.Running {
+			return info, err
 		}
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return i, context.Cause(ctx)
+			return info, context.Cause(ctx)
 		}
 	}
 }

@@ -15,7 +15,14 @@ import (
 	"farm/internal/api"
 )
 
-// Call is a request that has no answer yet.
+// The values for the parameter long of Do and Start.
+const (
+	ShortCall = false // the answer waits for no task, so the whole call has a timeout
+	LongCall  = true  // the answer can take as long as a task runs
+)
+
+// Call is a request that has no answer yet. Start makes it pending and queues it, and the session
+// sends it. Whoever removes it from Conn.pending calls done, unless the call is abandoned.
 type Call struct {
 	msg      *api.Call
 	size     int   // size of msg, in bytes
@@ -29,7 +36,7 @@ type Call struct {
 	queued       bool      // the call is in Conn.queue
 	sent         time.Time // when the call was sent on the current stream; zero if it was not
 	refusedSince time.Time // when a node first answered that it cannot serve the call; zero if none did
-	tries        int
+	tries        int       // number of answers that a node cannot serve the call
 	deadline     time.Time // for a submission that waits for room: the caller's deadline, or zero
 	noRoom       error     // for a submission that waits for room: the reason of the refusal; nil until a node has sent it
 }
@@ -45,24 +52,24 @@ func (c *Conn) Do(ctx context.Context, msg *api.Call, long bool) (*api.Reply, er
 		reply *api.Reply
 		err   error
 	}
-	got := make(chan answer, 1)
-	cl, err := c.Start(ctx, msg, long, func(r *api.Reply, err error) { got <- answer{r, err} })
+	answered := make(chan answer, 1)
+	call, err := c.Start(ctx, msg, long, func(r *api.Reply, err error) { answered <- answer{r, err} })
 	if err != nil {
 		return nil, err
 	}
 	select {
-	case a := <-got:
+	case a := <-answered:
 		return a.reply, a.err
 	case <-ctx.Done():
-		if c.Abandon(cl) {
-			// A timeout gets further details, unless it already names the lack of room.
-			if err := cl.abandonError(ctx); cl.noRoom != nil || !errors.Is(err, ErrTimeout) {
-				return nil, err
-			}
-			return nil, c.withLastError(fmt.Errorf("%w while waiting for %s", ContextError(ctx), awaitedAnswer(msg)))
+		if !c.Abandon(call) { // the call has ended meanwhile
+			a := <-answered
+			return a.reply, a.err
 		}
-		a := <-got
-		return a.reply, a.err
+		// A timeout gets further details, unless it already names the lack of room.
+		if err := call.abandonError(ctx); call.noRoom != nil || !errors.Is(err, ErrTimeout) {
+			return nil, err
+		}
+		return nil, c.withLastError(fmt.Errorf("%w while waiting for %s", ContextError(ctx), awaitedAnswer(msg)))
 	}
 }
 
@@ -77,44 +84,47 @@ func (c *Conn) DoAll(ctx context.Context, calls []*api.Call, each func(i int, r 
 }
 
 // doAtOnce is DoAll for calls that can take effect in any order. It returns the error or nil for
-// each call, up to the first one that it cannot start.
+// each call, up to and including the first one that it cannot start.
 func (c *Conn) doAtOnce(ctx context.Context, calls []*api.Call, each func(i int, r *api.Reply)) []error {
 	var mu sync.Mutex
-	var left sync.WaitGroup
-	failed := make([]error, len(calls))
+	var unanswered sync.WaitGroup
+	errs := make([]error, len(calls))
 	started := make([]*Call, 0, len(calls))
 	for i, msg := range calls {
-		left.Add(1)
-		cl, err := c.Start(ctx, msg, false, func(r *api.Reply, err error) {
-			defer left.Done()
+		unanswered.Add(1)
+		call, err := c.Start(ctx, msg, ShortCall, func(r *api.Reply, err error) {
+			defer unanswered.Done()
 			mu.Lock()
 			defer mu.Unlock()
-			failed[i] = err
+			errs[i] = err
 			if err == nil {
 				each(i, r)
 			}
 		})
 		if err != nil {
-			failed[i] = err
-			left.Done()
+			errs[i] = err
+			unanswered.Done()
 			break
 		}
-		started = append(started, cl)
+		started = append(started, call)
 	}
 	ended := make(chan struct{})
-	go func() { left.Wait(); close(ended) }()
+	go func() {
+		unanswered.Wait()
+		close(ended)
+	}()
 	select {
 	case <-ended:
 	case <-ctx.Done():
-		for i, cl := range started {
-			if c.Abandon(cl) {
-				failed[i] = cl.abandonError(ctx)
-				left.Done()
+		for i, call := range started {
+			if c.Abandon(call) {
+				errs[i] = call.abandonError(ctx)
+				unanswered.Done()
 			}
 		}
 		<-ended
 	}
-	return failed[:min(len(started)+1, len(calls))]
+	return errs[:min(len(started)+1, len(calls))]
 }
 
 // firstError returns a *CallError for the first error in the list, or nil.
@@ -136,32 +146,32 @@ func (c *Conn) Start(ctx context.Context, msg *api.Call, long bool, done func(*a
 	if size > MaxCall {
 		return nil, fmt.Errorf("%w: the request has %d bytes, the limit is %d", ErrLimit, size, MaxCall)
 	}
-	cl := &Call{msg: msg, size: size, weight: int64(size + callOverhead), long: long, done: done, started: time.Now()}
-	cl.deadline, _ = ctx.Deadline()
-	cl.waitForRoom(cl.started)
-	if !c.pendingCredit.TryAcquire(cl.weight) {
-		if err := c.pendingCredit.Acquire(ctx, cl.weight); err != nil {
+	call := &Call{msg: msg, size: size, weight: int64(size + callOverhead), long: long, done: done, started: time.Now()}
+	call.deadline, _ = ctx.Deadline()
+	call.setRoomWait(call.started)
+	if !c.pendingCredit.TryAcquire(call.weight) {
+		if err := c.pendingCredit.Acquire(ctx, call.weight); err != nil {
 			return nil, ContextError(ctx)
 		}
 	}
 	if ctx.Err() != nil {
-		c.pendingCredit.Release(cl.weight)
+		c.pendingCredit.Release(call.weight)
 		return nil, ContextError(ctx)
 	}
 	c.mu.Lock()
 	if c.closed {
 		c.mu.Unlock()
-		c.pendingCredit.Release(cl.weight)
+		c.pendingCredit.Release(call.weight)
 		return nil, ErrClosed
 	}
-	if refusal := c.refusal; refusal != nil && c.holdsBack(cl) {
+	if refusal := c.levelErr; refusal != nil && c.holdsBack(call) {
 		c.mu.Unlock()
-		c.pendingCredit.Release(cl.weight)
+		c.pendingCredit.Release(call.weight)
 		return nil, refusal
 	}
-	c.addCall(cl)
+	c.addCall(call)
 	c.mu.Unlock()
-	return cl, nil
+	return call, nil
 }
 
 // submissionIn returns the task of a call that submits a task, a schedule or a step, or nil.
@@ -174,10 +184,10 @@ func submissionIn(msg *api.Call) *api.Submit {
 // still accept a submission that the client has abandoned.
 const RoomRound = 10 * time.Second
 
-// waitForRoom tells the node how long it may keep a submission that waits for room. That time ends
+// setRoomWait tells the node how long it may keep a submission that waits for room. That time ends
 // before the deadline of the caller's context, so that the client learns the reason of the wait in
 // time. Other calls stay unchanged.
-func (cl *Call) waitForRoom(now time.Time) {
+func (cl *Call) setRoomWait(now time.Time) {
 	s := cl.msg.GetSubmit()
 	if s.GetRoomWait() == 0 {
 		return
@@ -186,7 +196,8 @@ func (cl *Call) waitForRoom(now time.Time) {
 	if !cl.deadline.IsZero() {
 		round = min(round, max(cl.deadline.Sub(now)*9/10, time.Millisecond))
 	}
-	s.RoomWait, s.RoomWaited = int64(round), int64(now.Sub(cl.started))
+	s.RoomWait = int64(round)
+	s.RoomWaited = int64(now.Sub(cl.started))
 	cl.long = true
 }
 
@@ -200,86 +211,90 @@ func (cl *Call) abandonError(ctx context.Context) error {
 
 // addCall makes a new call pending, and enqueues it unless it is held back until the farm's feature
 // level is known. The caller must hold mu.
-func (c *Conn) addCall(cl *Call) {
+func (c *Conn) addCall(call *Call) {
 	c.seq++
-	cl.msg.Seq, cl.msg.LargeResults = c.seq, true
-	c.pending[c.seq] = cl
-	if c.dormant { // checkTimeouts sleeps while no call of the user is pending
-		c.dormant = false
+	call.msg.Seq = c.seq
+	call.msg.LargeResults = true // this client can download a result in chunks
+	c.pending[c.seq] = call
+	if c.timeoutsAsleep { // checkTimeouts sleeps while no call of the user is pending
+		c.timeoutsAsleep = false
 		select {
-		case c.active <- struct{}{}:
+		case c.wakeTimeouts <- struct{}{}:
 		default:
 		}
 	}
-	if !c.holdsBack(cl) {
-		c.enqueue(cl)
+	if !c.holdsBack(call) {
+		c.enqueue(call)
 	}
 }
 
 // enqueue appends a pending call to the queue. The caller must hold mu.
-func (c *Conn) enqueue(cl *Call) {
-	if cl.size > largeCall {
+func (c *Conn) enqueue(call *Call) {
+	if call.size > largeCall {
 		c.largeSeq = c.seq
 	}
-	cl.queued = true
-	c.queue = append(c.queue, cl)
+	call.queued = true
+	c.queue = append(c.queue, call)
 	c.wakeWriter()
 }
 
 func (c *Conn) wakeWriter() {
 	select {
-	case c.wake <- struct{}{}:
+	case c.queueGrew <- struct{}{}:
 	default:
 	}
 }
 
+// isPending reports whether a call still waits for its answer. The caller must hold mu.
+func (c *Conn) isPending(call *Call) bool { return c.pending[call.msg.Seq] == call }
+
 // removePending removes a pending call and reports whether it was still pending. So exactly one
 // goroutine ends the call. The caller must hold mu.
-func (c *Conn) removePending(cl *Call) bool {
-	if c.pending[cl.msg.Seq] != cl {
+func (c *Conn) removePending(call *Call) bool {
+	if !c.isPending(call) {
 		return false
 	}
-	delete(c.pending, cl.msg.Seq)
-	c.pendingCredit.Release(cl.weight)
+	delete(c.pending, call.msg.Seq)
+	c.pendingCredit.Release(call.weight)
 	return true
 }
 
-// removeAllPending removes and returns the pending calls for which fn returns true. The caller must
-// hold mu.
-func (c *Conn) removeAllPending(fn func(*Call) bool) []*Call {
-	var out []*Call
-	for _, cl := range c.pending {
-		if fn(cl) && c.removePending(cl) {
-			out = append(out, cl)
+// removeAllPending removes and returns the pending calls for which matches returns true. The caller
+// must hold mu.
+func (c *Conn) removeAllPending(matches func(*Call) bool) []*Call {
+	var removed []*Call
+	for _, call := range c.pending {
+		if matches(call) && c.removePending(call) {
+			removed = append(removed, call)
 		}
 	}
-	return out
+	return removed
 }
 
 // Abandon removes a call for which nobody waits any longer. It returns false if the call has
 // already ended.
-func (c *Conn) Abandon(cl *Call) bool {
+func (c *Conn) Abandon(call *Call) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.removePending(cl) {
+	if !c.removePending(call) {
 		return false
 	}
-	// A read that has reached the node would keep a slot of a worker.
-	if cl.msg.GetReadObject() != nil && !cl.sent.IsZero() {
-		c.abandoned = append(c.abandoned, cl.msg.Seq)
+	// A read that has reached the node would keep a slot of a worker, so tell the node.
+	if call.msg.GetReadObject() != nil && !call.sent.IsZero() {
+		c.abandoned = append(c.abandoned, call.msg.Seq)
 		c.wakeWriter()
 	}
 	// While no node is reachable, nothing empties the queue. Limit the number of abandoned calls in
 	// it.
 	if len(c.queue) > 2*len(c.pending)+maxBatchCalls {
-		c.queue = slices.DeleteFunc(c.queue, func(q *Call) bool { return c.pending[q.msg.Seq] != q })
+		c.queue = slices.DeleteFunc(c.queue, func(q *Call) bool { return !c.isPending(q) })
 	}
 	return true
 }
 
 // awaitedAnswer returns a description of the answer to a call, for errors.
-func awaitedAnswer(c *api.Call) string {
-	switch op := c.Op.(type) {
+func awaitedAnswer(msg *api.Call) string {
+	switch op := msg.Op.(type) {
 	case *api.Call_Wait:
 		return "the end of task " + op.Wait.GetId()
 	case *api.Call_Submit:
@@ -292,6 +307,6 @@ func awaitedAnswer(c *api.Call) string {
 			return "the end of job " + op.GetJob.GetId()
 		}
 	}
-	name := strings.TrimPrefix(fmt.Sprintf("%T", c.Op), "*api.Call_")
+	name := strings.TrimPrefix(fmt.Sprintf("%T", msg.Op), "*api.Call_")
 	return "the farm's answer to " + name
 }

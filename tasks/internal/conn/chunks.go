@@ -47,16 +47,17 @@ func (p pacedUploads) Put(ctx context.Context, q *api.PutParts, opts ...grpc.Cal
 
 // WithChunkClient passes a client for the transfer of chunks to a callback. While no node can serve
 // the transfer, it repeats the callback, for at most the client's timeout.
-func (c *Conn) WithChunkClient(ctx context.Context, do func(ctx context.Context, pc api.PartsClient) error) error {
-	var failing time.Time // when the present series of failures began
+func (c *Conn) WithChunkClient(ctx context.Context, do func(ctx context.Context, client api.PartsClient) error) error {
+	var failingSince time.Time // when the present series of failures began
 	for try := 0; ; try++ {
 		node, err := c.Current(ctx)
 		if err != nil {
 			return err
 		}
 		begun := time.Now()
-		err = do(ctx, transfer.ThroughFolder(pacedUploads{api.NewPartsClient(node.Channel), c.uploadCredit}, c.localFolder()))
-		var r *transfer.RefusedError
+		paced := pacedUploads{PartsClient: api.NewPartsClient(node.Channel), credit: c.uploadCredit}
+		err = do(ctx, transfer.ThroughFolder(paced, c.localFolder()))
+		var refusal *transfer.RefusedError
 		switch {
 		case err == nil:
 			return nil
@@ -66,16 +67,16 @@ func (c *Conn) WithChunkClient(ctx context.Context, do func(ctx context.Context,
 			return Denial(err)
 		case errors.Is(err, chunk.ErrMismatch):
 			return err
-		case errors.As(err, &r) && r.Err.Code != api.Code_UNAVAILABLE && r.Err.Code != api.Code_NOT_LEADER:
-			return ReplyError(r.Err)
+		case errors.As(err, &refusal) && !isRetriable(refusal.Err.Code):
+			return ReplyError(refusal.Err)
 		}
-		busy := r != nil && r.Err.Reason == api.Reason_NO_ROOM // the node is storing the data of other clients
+		busy := refusal != nil && refusal.Err.Reason == api.Reason_NO_ROOM // the node is storing the data of other clients
 		// The timeout begins again while the node is only busy, and after an attempt that has
 		// itself lasted longer than the timeout.
-		if busy || failing.IsZero() || time.Since(begun) > c.timeout {
-			failing = time.Now()
+		if busy || failingSince.IsZero() || time.Since(begun) > c.timeout {
+			failingSince = time.Now()
 		}
-		if time.Since(failing) > c.timeout {
+		if time.Since(failingSince) > c.timeout {
 			return fmt.Errorf("%w: transfer of a large value: %w", ErrUnavailable, err)
 		}
 		c.BackOff(ctx, try)

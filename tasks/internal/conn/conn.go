@@ -92,42 +92,43 @@ type Conn struct {
 	localFolder   func() string   // see credential.LocalFolder
 	ctx           context.Context // cancelled by Close
 	cancel        context.CancelFunc
-	stopped       sync.WaitGroup
+	goroutines    sync.WaitGroup
 	pendingCredit *semaphore.Weighted // bytes that further calls may take, of maxPending
 	uploadCredit  *semaphore.Weighted // bytes that further uploads may take, of maxUploading
-	wake          chan struct{}       // holds a token when queue has grown
-	active        chan struct{}       // holds a token when a new call must wake the dormant checkTimeouts
+	queueGrew     chan struct{}       // holds a token when queue has grown
+	wakeTimeouts  chan struct{}       // holds a token when a new call must wake checkTimeouts; see timeoutsAsleep
 
-	mu            sync.Mutex
-	closed        bool
-	seq           uint64           // number of the newest call
-	largeSeq      uint64           // value of seq when a large call last entered the queue
-	answeredSeq   uint64           // highest number that the node of the session has answered
-	pending       map[uint64]*Call // calls without an answer, by number
-	queue         []*Call          // pending calls that write has yet to send
-	abandoned     []uint64         // numbers of abandoned reads, which the next message tells the node
-	session       *session         // current session; nil while there is no stream
-	changed       chan struct{}    // closed and replaced when session changes
-	downSince     time.Time        // when the client last lost its connection; zero when a node answers
-	lastTransfer  time.Time        // when a transfer that delays answers last made progress
-	lastAccepted  time.Time        // when a node last served a large call
-	lastErr       error
-	denied        error         // reason why the farm has refused the last attempt to connect, or nil
-	givenAddrs    []string      // addresses from the caller of Open
-	addrs         []string      // givenAddrs, and the members' addresses from the newest answer
-	nextAddr      int           // index in addrs of the next address to try
-	membersCall   *Call         // newest call that asks for the members
-	askAfter      time.Duration // pause between questions for the members that the farm asks of idle clients
-	stalls        int           // number of times that answerTimeout doubles
-	dormant       bool          // checkTimeouts waits for the next question, or for a token in active
-	preferredAddr string        // address to try first, or empty
-	movedTerm     uint64        // Raft term in which the client last moved to the leader
-	cluster       string        // ID of the cluster, from the first node that answered; the client accepts no other cluster
+	mu              sync.Mutex
+	closed          bool
+	seq             uint64           // number of the newest call
+	largeSeq        uint64           // value of seq when a large call last entered the queue
+	answeredSeq     uint64           // highest number that the node of the session has answered
+	pending         map[uint64]*Call // calls without an answer, by number
+	queue           []*Call          // pending calls that write has yet to send
+	abandoned       []uint64         // numbers of abandoned reads, which the next message tells the node
+	session         *session         // current session; nil while there is no stream
+	sessionChanged  chan struct{}    // closed and replaced when session changes
+	downSince       time.Time        // when the client last lost its connection; zero when a node answers
+	lastTransfer    time.Time        // when a transfer that delays answers last made progress
+	lastAccepted    time.Time        // when a node last served a large call
+	lastErr         error            // newest error of a stream or call, which explains a timeout
+	denied          error            // reason why the farm has refused the last attempt to connect, or nil
+	givenAddrs      []string         // addresses from the caller of Open
+	addrs           []string         // givenAddrs, and the members' addresses from the newest answer
+	nextAddr        int              // index in addrs of the next address to try
+	membersCall     *Call            // newest call that asks for the members
+	idleAskInterval time.Duration    // pause between questions for the members that the farm asks of idle clients
+	stalls          int              // number of times that answerTimeout doubles
+	timeoutsAsleep  bool             // checkTimeouts waits for the next question, or for a token in wakeTimeouts
+	preferredAddr   string           // address to try first, or empty
+	movedTerm       uint64           // Raft term in which the client last moved to the leader
+	cluster         string           // ID of the cluster, from the first node that answered; the client accepts no other cluster
 
+	// These fields hold calls back from a farm that is too old. See floor.go.
 	level      uint64 // the highest feature level that a node has stated
 	hasFloor   bool   // a node has stated a level of at least api.FloorLevel
 	asksLeader bool   // followLeaderLevel has started
-	refusal    error  // ends the calls that would be held back, or nil
+	levelErr   error  // why the level cannot be reached or learned, or nil; it ends the calls that would be held back
 
 	successor credential.Successor // notices that another farm has taken over givenAddrs
 	slowDials int                  // number of times that connectLimit doubles
@@ -149,13 +150,14 @@ func Open(ctx context.Context, addrs []string, timeout time.Duration, d *Dialer)
 func newConn(addrs []string, timeout time.Duration, d *Dialer) *Conn {
 	ctx, cancel := context.WithCancel(context.Background())
 	c := &Conn{
-		timeout: timeout, dialer: d, ctx: ctx, cancel: cancel, pendingCredit: semaphore.NewWeighted(maxPending),
-		wake: make(chan struct{}, 1), active: make(chan struct{}, 1), pending: map[uint64]*Call{}, changed: make(chan struct{}),
-		downSince: time.Now(), givenAddrs: slices.Clone(addrs), addrs: slices.Clone(addrs), uploadCredit: semaphore.NewWeighted(maxUploading),
+		timeout: timeout, dialer: d, ctx: ctx, cancel: cancel,
+		pendingCredit: semaphore.NewWeighted(maxPending), uploadCredit: semaphore.NewWeighted(maxUploading),
+		queueGrew: make(chan struct{}, 1), wakeTimeouts: make(chan struct{}, 1), sessionChanged: make(chan struct{}),
+		pending: map[uint64]*Call{}, downSince: time.Now(), givenAddrs: slices.Clone(addrs), addrs: slices.Clone(addrs),
 	}
 	c.localFolder = sync.OnceValue(func() string { return credential.LocalFolder(c.givenAddrs) })
-	c.stopped.Go(c.run)
-	c.stopped.Go(c.checkTimeouts)
+	c.goroutines.Go(c.run)
+	c.goroutines.Go(c.checkTimeouts)
 	return c
 }
 
@@ -166,10 +168,10 @@ func (c *Conn) Close() {
 	left := c.removeAllPending(func(*Call) bool { return true })
 	c.mu.Unlock()
 	c.cancel()
-	for _, cl := range left {
-		cl.done(nil, ErrClosed)
+	for _, call := range left {
+		call.done(nil, ErrClosed)
 	}
-	c.stopped.Wait()
+	c.goroutines.Wait()
 }
 
 // Node is the node to which a connection has its stream.
@@ -182,7 +184,7 @@ type Node struct {
 // ErrUnavailable if there is none within the client's timeout. Like a call, it waits until the
 // level of the farm is known, and refuses a farm that is too old.
 func (c *Conn) Current(ctx context.Context) (Node, error) {
-	return c.awaitNode(ctx, func() (bool, error) { return c.hasFloor, c.refusal })
+	return c.awaitNode(ctx, func() (bool, error) { return c.hasFloor, c.levelErr })
 }
 
 // awaitNode waits until there is a session and usable returns true. It gives up if usable returns
@@ -192,7 +194,7 @@ func (c *Conn) awaitNode(ctx context.Context, usable func() (bool, error)) (Node
 	defer timeout.Stop()
 	for {
 		c.mu.Lock()
-		s, changed, closed, denied := c.session, c.changed, c.closed, c.denied
+		s, changed, closed, denied := c.session, c.sessionChanged, c.closed, c.denied
 		isUsable, reason := usable()
 		c.mu.Unlock()
 		if closed {
@@ -209,7 +211,7 @@ func (c *Conn) awaitNode(ctx context.Context, usable func() (bool, error)) (Node
 		}
 		select {
 		case <-changed:
-		case <-c.ctx.Done():
+		case <-c.ctx.Done(): // the next pass returns ErrClosed
 		case <-ctx.Done():
 			return Node{}, c.withLastError(ContextError(ctx))
 		case <-timeout.C:

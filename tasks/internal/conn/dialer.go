@@ -43,6 +43,7 @@ func (d *Dialer) Dial(addr string, options ...grpc.DialOption) (*credential.Chan
 	return credential.Dial(addr, d.handshake, slices.Concat(dialOptions, options)...)
 }
 
+// handshake secures a new connection with the newest token that find has returned.
 func (d *Dialer) handshake(ctx context.Context, raw net.Conn) (net.Conn, error) {
 	if t, err := d.find(); t != nil && err == nil {
 		d.last.Store(t)
@@ -60,8 +61,8 @@ func (c *Conn) checkAdmitted(ctx context.Context, addr string, channel *credenti
 	c.mu.Lock()
 	// Only the first connection can prove that the token is wrong. Later, another farm may have
 	// taken the port of a single node.
-	first := c.cluster == "" // no node has answered this client yet
-	if !first && slices.Contains(c.givenAddrs, addr) {
+	isFirstContact := c.cluster == "" // no node has answered this client yet
+	if !isFirstContact && slices.Contains(c.givenAddrs, addr) {
 		// A successor is another farm that now answers at the addresses of this client's farm.
 		c.successor.Record(addr, err)
 		if c.successor.Err() != nil && c.session == nil {
@@ -74,9 +75,9 @@ func (c *Conn) checkAdmitted(ctx context.Context, addr string, channel *credenti
 	switch {
 	case status.Code(err) == codes.Unimplemented: // a farm in memory has no health service
 		return nil
-	case first && errors.Is(err, credential.ErrDates):
+	case isFirstContact && errors.Is(err, credential.ErrDates):
 		return fmt.Errorf("%w: %w", ErrDenied, err)
-	case first && credential.Untrusted(err):
+	case isFirstContact && credential.Untrusted(err):
 		return fmt.Errorf(`%w: the token is not for this farm: %w. Check the address, FARM_TOKEN and FARM_TOKEN_FILE, or run "farm logout ADDRESS"`, ErrDenied, err)
 	case Denial(err) != nil:
 		return Denial(err)
@@ -113,7 +114,7 @@ func (c *Conn) connectLimit() time.Duration {
 func (c *Conn) recordDials(connected bool, fastest time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if connected {
+	if connected { // the client's farm has answered, so no other has replaced it
 		c.successor = credential.Successor{}
 	}
 	neededLongerLimit := connected && fastest >= connectTimeout
@@ -150,7 +151,7 @@ func (c *Conn) setDenied(err error) {
 		c.setSession(nil) // wakes up the callers of Current
 	}
 	c.mu.Unlock()
-	for _, cl := range refused {
-		cl.done(nil, err)
+	for _, call := range refused {
+		call.done(nil, err)
 	}
 }

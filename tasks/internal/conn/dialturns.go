@@ -10,14 +10,14 @@ import (
 // again.
 const maxDials = 32
 
-// dialLines holds a queue of dials for each address to which a client of this process is
+// dialQueues holds a queue of dials for each address to which a client of this process is
 // connecting.
-var dialLines = struct {
+var dialQueues = struct {
 	sync.Mutex
-	byAddress map[string]*dialLine
-}{byAddress: map[string]*dialLine{}}
+	byAddress map[string]*dialQueue
+}{byAddress: map[string]*dialQueue{}}
 
-type dialLine struct {
+type dialQueue struct {
 	turns chan struct{} // holds a token for each running dial
 	users int           // running and waiting dials
 }
@@ -25,25 +25,28 @@ type dialLine struct {
 // AwaitDialTurn waits until the caller may connect to an address, or until ctx ends. The caller
 // must then call done.
 func AwaitDialTurn(ctx context.Context, addr string) (done func()) {
-	dialLines.Lock()
-	line := dialLines.byAddress[addr]
-	if line == nil {
-		line = &dialLine{turns: make(chan struct{}, maxDials)}
-		dialLines.byAddress[addr] = line
+	dialQueues.Lock()
+	queue := dialQueues.byAddress[addr]
+	if queue == nil {
+		queue = &dialQueue{turns: make(chan struct{}, maxDials)}
+		dialQueues.byAddress[addr] = queue
 	}
-	line.users++
-	dialLines.Unlock()
+	queue.users++
+	dialQueues.Unlock()
 	leave := func() {
-		dialLines.Lock()
-		defer dialLines.Unlock()
-		line.users--
-		if line.users == 0 {
-			delete(dialLines.byAddress, addr)
+		dialQueues.Lock()
+		defer dialQueues.Unlock()
+		queue.users--
+		if queue.users == 0 {
+			delete(dialQueues.byAddress, addr)
 		}
 	}
 	select {
-	case line.turns <- struct{}{}:
-		return func() { <-line.turns; leave() }
+	case queue.turns <- struct{}{}:
+		return func() {
+			<-queue.turns
+			leave()
+		}
 	case <-ctx.Done():
 		return leave
 	}

@@ -29,9 +29,9 @@ func TestDialsTakeTurnsByAddress(t *testing.T) {
 		for len(turns) > 0 {
 			(<-turns)()
 		}
-		dialLines.Lock()
-		defer dialLines.Unlock()
-		if dialLines.byAddress["crowded"] != nil {
+		dialQueues.Lock()
+		defer dialQueues.Unlock()
+		if dialQueues.byAddress["crowded"] != nil {
 			t.Error("the line stays")
 		}
 	})

@@ -15,18 +15,20 @@ const MaxValueBytes = 514 << 20
 
 // Download downloads a large value. It returns chunk.ErrMismatch if the farm no longer has it.
 func (c *Conn) Download(ctx context.Context, m *api.Manifest) (b []byte, err error) {
-	x, err := transfer.DecodeManifest(m)
+	manifest, err := transfer.DecodeManifest(m)
 	if err != nil {
 		return nil, err
 	}
-	if x.Size > MaxValueBytes {
-		return nil, fmt.Errorf("%w: a value of %d bytes, the limit is %d", ErrLimit, x.Size, MaxValueBytes)
+	if manifest.Size > MaxValueBytes {
+		return nil, fmt.Errorf("%w: a value of %d bytes, the limit is %d", ErrLimit, manifest.Size, MaxValueBytes)
 	}
-	var refusal error // another connection would not help
-	err = c.WithChunkClient(ctx, func(ctx context.Context, pc api.PartsClient) (err error) {
-		b, err = transfer.DownloadValue(ctx, pc, *x, MaxValueBytes)
+	// A lack of memory in this process bypasses WithChunkClient, which would retry in vain.
+	var refusal error
+	err = c.WithChunkClient(ctx, func(ctx context.Context, client api.PartsClient) (err error) {
+		b, err = transfer.DownloadValue(ctx, client, *manifest, MaxValueBytes)
 		if headroom.IsRefusal(err) {
-			refusal, err = err, nil
+			refusal = err
+			return nil
 		}
 		return err
 	})
@@ -38,5 +40,7 @@ func (c *Conn) Download(ctx context.Context, m *api.Manifest) (b []byte, err err
 
 // GetChunks downloads chunks, and passes each to the callback. It implements transfer.Get.
 func (c *Conn) GetChunks(ctx context.Context, hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
-	return c.WithChunkClient(ctx, func(ctx context.Context, pc api.PartsClient) error { return transfer.Download(ctx, pc, hashes, have) })
+	return c.WithChunkClient(ctx, func(ctx context.Context, client api.PartsClient) error {
+		return transfer.Download(ctx, client, hashes, have)
+	})
 }

@@ -70,13 +70,21 @@ func ReplyError(e *api.Error) error {
 		sentinel = ErrUnavailable
 	}
 	if r := e.Replay; r != nil { // the ID is in use: the error tells the user how to run the work again
-		return &warning.RerunError{Err: &refusalError{sentinel: sentinel, message: warning.WithSafeAdvice(r.Cause)}, Stop: r.Stop, Remove: r.Remove,
-			CancelTimers: r.CancelTimers, KeepsID: r.KeepsId, NeedsNewIDs: r.NeedsNewIds, Edited: r.Edited, Resume: r.Missing}
+		return &warning.RerunError{
+			Err:  &refusalError{sentinel: sentinel, message: warning.WithSafeAdvice(r.Cause)},
+			Stop: r.Stop, Remove: r.Remove, CancelTimers: r.CancelTimers,
+			KeepsID: r.KeepsId, NeedsNewIDs: r.NeedsNewIds, Edited: r.Edited, Resume: r.Missing,
+		}
 	}
 	if e.Message == "" && e.Reason == api.Reason_REASON_UNSPECIFIED {
 		return sentinel
 	}
 	return &refusalError{sentinel: sentinel, reason: e.Reason, message: warning.WithSafeAdvice(e.Message)}
+}
+
+// isRetriable reports whether a code only means that this node cannot serve a call at present.
+func isRetriable(code api.Code) bool {
+	return code == api.Code_UNAVAILABLE || code == api.Code_NOT_LEADER
 }
 
 // refusalError is the error of a reply.

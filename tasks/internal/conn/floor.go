@@ -41,19 +41,20 @@ func (e *oldFarmError) Error() string {
 func (*oldFarmError) Unwrap() error { return errors.ErrUnsupported }
 
 // holdsBack reports whether a call must wait for the level of the farm. The caller must hold mu.
-func (c *Conn) holdsBack(cl *Call) bool { return !c.hasFloor && cl.msg.GetStatus() == nil }
+func (c *Conn) holdsBack(call *Call) bool { return !c.hasFloor && call.msg.GetStatus() == nil }
 
-// noteLevel records the level that any node has stated, or 0 if a node has refused the question.
+// recordLevel records the level that any node has stated, or 0 if a node has refused the question.
 // The caller must hold mu.
-func (c *Conn) noteLevel(level uint64) {
+func (c *Conn) recordLevel(level uint64) {
 	c.level = max(c.level, level)
 	switch {
 	case c.hasFloor || c.closed: // the level no longer matters
+		return
 	case level >= api.FloorLevel:
 		c.releaseCalls()
 	case !c.asksLeader:
 		c.asksLeader = true
-		c.stopped.Go(c.followLeaderLevel)
+		c.goroutines.Go(c.followLeaderLevel)
 	}
 }
 
@@ -69,15 +70,16 @@ func (c *Conn) Level(ctx context.Context) (uint64, error) {
 // releaseCalls sends the calls that were held back, in their order. The caller must hold mu.
 func (c *Conn) releaseCalls() {
 	var held []*Call
-	for _, cl := range c.pending {
-		if c.holdsBack(cl) {
-			held = append(held, cl)
+	for _, call := range c.pending {
+		if c.holdsBack(call) {
+			held = append(held, call)
 		}
 	}
 	slices.SortFunc(held, func(a, b *Call) int { return cmp.Compare(a.msg.Seq, b.msg.Seq) })
-	c.hasFloor, c.refusal = true, nil
-	for _, cl := range held {
-		c.enqueue(cl)
+	c.hasFloor = true
+	c.levelErr = nil
+	for _, call := range held {
+		c.enqueue(call)
 	}
 	c.setSession(c.session) // wakes up the callers of Current
 }
@@ -88,49 +90,49 @@ func (c *Conn) followLeaderLevel() {
 	for try := 0; c.ctx.Err() == nil; try++ {
 		// With Own, the leader asks the members for their levels, but not for the hashes of their
 		// states.
-		r, err := c.Do(c.ctx, &api.Call{Op: &api.Call_Status{Status: &api.GetStatus{Own: true}}}, false)
-		if c.judgeLevel(r.GetStatus(), err) {
+		r, err := c.Do(c.ctx, &api.Call{Op: &api.Call_Status{Status: &api.GetStatus{Own: true}}}, ShortCall)
+		if hasFloor := c.applyLeaderStatus(r.GetStatus(), err); hasFloor {
 			return
 		}
 		c.BackOff(c.ctx, try)
 	}
 }
 
-// judgeLevel releases or refuses the calls after an answer of the leader, or lets them wait. It
-// reports whether the farm has the floor.
-func (c *Conn) judgeLevel(st *api.Status, err error) bool {
+// applyLeaderStatus releases or refuses the calls after an answer of the leader, or lets them wait.
+// err is the error of that question. It reports whether the farm has the floor.
+func (c *Conn) applyLeaderStatus(status *api.Status, err error) bool {
 	c.mu.Lock()
-	c.noteLevel(st.GetLevel())
+	c.recordLevel(status.GetLevel())
 	if c.hasFloor || c.closed || errors.Is(err, ErrUnavailable) {
 		defer c.mu.Unlock()
 		return c.hasFloor
 	}
 	if err == nil {
-		level := max(st.GetLevel(), 1) // a node of the first release states no level
-		if old := membersBelowFloor(st); len(old) > 0 {
+		level := max(status.GetLevel(), 1) // a node of the first release states no level
+		if old := membersBelowFloor(status); len(old) > 0 {
 			err = &oldFarmError{level: level, nodes: old}
 		} else {
 			c.lastErr = fmt.Errorf(`the farm stays at feature level %d, but this version of farm needs level %d: `+
 				`start or upgrade all nodes; "farm node list" shows them`, level, api.FloorLevel)
 		}
 	}
-	c.refusal = err
+	c.levelErr = err // nil lets the calls wait
 	var refused []*Call
 	if err != nil {
 		refused = c.removeAllPending(c.holdsBack)
 		c.setSession(c.session) // wakes up the callers of Current
 	}
 	c.mu.Unlock()
-	for _, cl := range refused {
-		cl.done(nil, err)
+	for _, call := range refused {
+		call.done(nil, err)
 	}
 	return false
 }
 
 // membersBelowFloor returns the IDs of the members that answer and support less than
 // api.FloorLevel.
-func membersBelowFloor(st *api.Status) (ids []string) {
-	for _, n := range st.GetNodes() {
+func membersBelowFloor(status *api.Status) (ids []string) {
+	for _, n := range status.GetNodes() {
 		if n.Reachable && n.Level < api.FloorLevel {
 			ids = append(ids, n.Id)
 		}

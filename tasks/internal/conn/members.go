@@ -23,50 +23,54 @@ func (c *Conn) askMembers(s *session) {
 	if c.closed {
 		return
 	}
-	cl := &Call{internal: true, started: time.Now(), msg: membersQuestion()}
-	cl.done = func(r *api.Reply, err error) {
+	call := &Call{internal: true, started: time.Now(), msg: membersQuestion()}
+	call.done = func(r *api.Reply, err error) {
 		c.mu.Lock()
 		if c.session == s {
-			c.noteLevel(r.GetStatus().GetLevel())
+			c.recordLevel(r.GetStatus().GetLevel())
 		}
 		c.mu.Unlock()
 		if err == nil && r.GetStatus() != nil {
 			c.updateMembers(s, r.GetStatus())
 		}
 	}
-	c.membersCall = cl
-	c.addCall(cl)
+	c.membersCall = call
+	c.addCall(call)
 }
 
 // refreshMembers requests the members again if the last request is old and has an answer. The
 // caller must hold mu.
 func (c *Conn) refreshMembers(now time.Time) {
 	last := c.membersCall
-	if c.session != nil && last != nil && now.Sub(last.started) > c.askInterval() && c.pending[last.msg.Seq] != last {
+	if c.session != nil && last != nil && now.Sub(last.started) > c.askInterval() && !c.isPending(last) {
 		c.askMembers(c.session)
 	}
 }
 
+// awaitsMembers reports whether the question for the members is pending. The caller must hold mu.
+func (c *Conn) awaitsMembers() bool { return c.membersCall != nil && c.isPending(c.membersCall) }
+
 // idle reports whether no call of the user is pending. The caller must hold mu.
 func (c *Conn) idle() bool {
-	return len(c.pending) == 0 || len(c.pending) == 1 && c.membersCall != nil && c.pending[c.membersCall.msg.Seq] == c.membersCall
+	return len(c.pending) == 0 || (len(c.pending) == 1 && c.awaitsMembers())
 }
 
-// crowded reports whether the farm has so many workers that clients should avoid needless
+// isLargeFarm reports whether the farm has so many workers that clients should avoid needless
 // handshakes. The caller must hold mu.
-func (c *Conn) crowded() bool { return c.askAfter > memberInterval }
+func (c *Conn) isLargeFarm() bool { return c.idleAskInterval > memberInterval }
 
 // askInterval returns the time between two questions for the members. A farm with many workers
 // makes it longer for idle clients. The caller must hold mu.
 func (c *Conn) askInterval() time.Duration {
 	if c.idle() {
-		return max(c.askAfter, memberInterval)
+		return max(c.idleAskInterval, memberInterval)
 	}
 	return memberInterval
 }
 
-// slowness returns the factor by which askInterval is longer than usual. The caller must hold mu.
-func (c *Conn) slowness() int { return int(c.askInterval() / memberInterval) }
+// intervalFactor returns the factor by which askInterval is longer than usual. The caller must hold
+// mu.
+func (c *Conn) intervalFactor() int { return int(c.askInterval() / memberInterval) }
 
 // answerTimeout returns the time that a node has to answer the question for the members. It grows
 // with the interval, so that many idle clients do not leave a busy node together. For an idle
@@ -76,39 +80,44 @@ func (c *Conn) answerTimeout() time.Duration {
 	if !c.idle() {
 		return memberTimeout
 	}
-	return (memberTimeout + (c.askInterval()-memberInterval)/2) << c.stalls
+	extra := (c.askInterval() - memberInterval) / 2
+	return (memberTimeout + extra) << c.stalls
 }
 
 // updateMembers stores the addresses of the members. After the first answer of a session it changes
 // to the leader, at most once in a term, because the leader need not forward calls. In a farm with
 // many workers, a client does that only when it has calls, so that their idle clients spread over
 // all nodes.
-func (c *Conn) updateMembers(s *session, st *api.Status) {
+func (c *Conn) updateMembers(s *session, status *api.Status) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.cluster == "" {
-		c.cluster = st.Cluster
+		c.cluster = status.Cluster
 	}
-	c.askAfter = time.Duration(st.AskAfter)
+	c.idleAskInterval = time.Duration(status.AskAfter)
 	// A prompt answer shortens answerTimeout again.
 	if time.Since(c.membersCall.started) < memberTimeout/2 {
 		c.stalls = max(c.stalls-1, 0)
 	}
-	move := !s.settled && (!c.crowded() || !c.idle())
-	s.settled = s.settled || move
+	mayMove := !s.moveDecided && (!c.isLargeFarm() || !c.idle())
+	if mayMove {
+		s.moveDecided = true
+	}
 	addrs := slices.Clone(c.givenAddrs) // without the addresses of members that have left
-	if st.Leader == "" {
+	if status.Leader == "" {
 		addrs = c.addrs // a node without a leader may have left the cluster, so keep the known addresses
 	}
-	for _, n := range st.Nodes {
-		if n.Api == "" {
+	for _, node := range status.Nodes {
+		if node.Api == "" {
 			continue
 		}
-		if !slices.Contains(addrs, n.Api) && len(addrs) < MaxNodes {
-			addrs = append(addrs, n.Api)
+		if !slices.Contains(addrs, node.Api) && len(addrs) < MaxNodes {
+			addrs = append(addrs, node.Api)
 		}
-		if move && n.Id == st.Leader && n.Api != s.addr && st.Term > c.movedTerm && c.session == s {
-			c.movedTerm, c.preferredAddr = st.Term, n.Api
+		leadsElsewhere := node.Id == status.Leader && node.Api != s.addr
+		if mayMove && leadsElsewhere && status.Term > c.movedTerm && c.session == s {
+			c.movedTerm = status.Term
+			c.preferredAddr = node.Api
 			// The client returns here if the leader is out of reach.
 			c.nextAddr = max(slices.Index(addrs, s.addr), 0)
 			s.fail(errMove)
@@ -120,18 +129,18 @@ func (c *Conn) updateMembers(s *session, st *api.Status) {
 // WorkerAddresses returns the address of the client's node, at which a worker can look for the
 // leader. In a farm with many workers it also asks for the leader, which costs the nodes less than
 // a connection that they refuse. It returns the error of CheckSuccessor as soon as there is one.
-func (c *Conn) WorkerAddresses(ctx context.Context) (own, leader string, err error) {
-	node, err := c.awaitNode(ctx, func() (bool, error) { return c.hasFloor, cmp.Or(c.successorError(), c.refusal) })
+func (c *Conn) WorkerAddresses(ctx context.Context) (current, leader string, err error) {
+	node, err := c.awaitNode(ctx, func() (bool, error) { return c.hasFloor, cmp.Or(c.successorError(), c.levelErr) })
 	if err != nil {
 		return "", "", err
 	}
 	c.mu.Lock()
-	crowded := c.crowded()
+	isLarge := c.isLargeFarm()
 	c.mu.Unlock()
-	if !crowded {
+	if !isLarge {
 		return node.Addr, "", nil
 	}
-	r, err := c.Do(ctx, membersQuestion(), false)
+	r, err := c.Do(ctx, membersQuestion(), ShortCall)
 	if err != nil {
 		return "", "", err
 	}

@@ -28,7 +28,7 @@ func TestCallWakesADormantClient(t *testing.T) {
 				t.Fatal("the client does not rest")
 			}
 			c.mu.Lock()
-			if c.dormant {
+			if c.timeoutsAsleep {
 				rest = c.nextCheck(time.Now())
 			}
 			c.mu.Unlock()

@@ -15,12 +15,12 @@ import (
 
 // sequence is a list of submissions of which some share a namespace.
 type sequence struct {
-	conn  *Conn
-	calls []*api.Call
-	each  func(i int, r *api.Reply)
+	conn    *Conn
+	calls   []*api.Call
+	onReply func(i int, r *api.Reply)
 
-	failed []error // for each call
-	old    []bool  // for each call: its ID is in use, so the existence of that task proves nothing about earlier calls
+	failed  []error // for each call
+	idInUse []bool  // for each call: its ID is in use, so the existence of that task proves nothing about earlier calls
 	// Namespaces with a temporary refusal; later tasks must not pass the refused one.
 	halted map[string]bool
 }
@@ -28,10 +28,10 @@ type sequence struct {
 // doInOrder is DoAll for a sequence.
 func (c *Conn) doInOrder(ctx context.Context, calls []*api.Call, each func(i int, r *api.Reply)) error {
 	s := sequence{
-		conn: c, calls: calls, each: each,
-		failed: make([]error, len(calls)), old: make([]bool, len(calls)), halted: map[string]bool{},
+		conn: c, calls: calls, onReply: each,
+		failed: make([]error, len(calls)), idInUse: make([]bool, len(calls)), halted: map[string]bool{},
 	}
-	if err := c.findOld(ctx, calls, s.old); err != nil {
+	if err := c.findUsedIDs(ctx, calls, s.idInUse); err != nil {
 		return &CallError{Calls: len(calls), Err: err}
 	}
 	s.submit(ctx)
@@ -45,30 +45,30 @@ func (s *sequence) submit(ctx context.Context) {
 	for i := range pending {
 		pending[i] = i
 	}
-	size := len(pending)
+	roundSize := len(pending)
 	for isFirstRound := true; len(pending) > 0; isFirstRound = false {
-		round := s.newRound(pending[:min(size, len(pending))])
+		round := s.newRound(pending[:min(roundSize, len(pending))])
 		s.chain(round, isFirstRound)
 		errs := s.send(ctx, round)
-		halted := len(s.halted)
-		again := s.settle(round, errs)
-		// doAtOnce could not start the last call in errs.
-		if last := len(errs) - 1; last < len(round)-1 {
+		haltedBefore := len(s.halted)
+		tooEarly := s.recordErrors(round, errs)
+		if len(errs) < len(round) { // doAtOnce could not start the last call in errs
+			last := len(errs) - 1
 			s.failed[round[last].index] = errs[last]
 			return
 		}
 		if slices.ContainsFunc(errs, isUnanswered) {
 			return
 		}
-		settled := len(round) - len(again)
+		decided := len(round) - len(tooEarly)
 		// Replace the calls of this round with the calls that need another round.
-		pending = pending[settled:]
-		copy(pending, again)
-		if len(s.halted) > halted {
+		pending = pending[decided:]
+		copy(pending, tooEarly)
+		if len(s.halted) > haltedBefore {
 			pending = slices.DeleteFunc(pending, isHalted)
 		}
 		// If every round had all remaining calls, many refusals would take quadratic time.
-		size = max(4*settled, len(round)/2)
+		roundSize = max(4*decided, len(round)/2)
 	}
 }
 
@@ -79,42 +79,46 @@ func (s *sequence) send(ctx context.Context, round []*link) []error {
 		calls[k] = l.call
 	}
 	return s.conn.doAtOnce(ctx, calls, func(k int, r *api.Reply) {
-		round[k].task = r.GetTask().GetId()
-		s.each(round[k].index, r)
+		round[k].taskID = r.GetTask().GetId()
+		s.onReply(round[k].index, r)
 	})
 }
 
-// findOld marks the submissions whose ID is in use, in the farm or by an earlier call of the list.
-func (c *Conn) findOld(ctx context.Context, calls []*api.Call, old []bool) error {
+// findUsedIDs marks the submissions whose ID is in use, in the farm or by an earlier call of the
+// list.
+func (c *Conn) findUsedIDs(ctx context.Context, calls []*api.Call, idInUse []bool) error {
 	seen := make(map[string]bool, len(calls))
 	questions := make([]*api.Call, len(calls))
 	for i, call := range calls {
 		id := call.GetSubmit().Id
-		old[i], seen[id] = seen[id], true
+		idInUse[i] = seen[id]
+		seen[id] = true
 		questions[i] = &api.Call{Op: &api.Call_GetTask{GetTask: &api.GetTask{Id: id}}}
 	}
-	errs := c.doAtOnce(ctx, questions, func(i int, _ *api.Reply) { old[i] = true })
+	errs := c.doAtOnce(ctx, questions, func(i int, _ *api.Reply) { idInUse[i] = true })
 	if i := slices.IndexFunc(errs, isUnanswered); i >= 0 {
 		return errs[i]
 	}
 	return nil
 }
 
-// settle records the errors of a round, and returns the indexes of the calls that need another
-// round. The first call of a round never does, so each round makes progress.
-func (s *sequence) settle(round []*link, errs []error) (again []int) {
+// recordErrors records the errors of a round, and returns the indexes of the calls that need
+// another round. The first call of a round never does, so each round makes progress.
+func (s *sequence) recordErrors(round []*link, errs []error) (tooEarly []int) {
 	for k, err := range errs {
-		l, task := round[k], round[k].call.GetSubmit()
+		l := round[k]
+		task := l.call.GetSubmit()
 		needsOthers := task.Follows != "" || len(task.After) > 0
 		// The farm answers ErrNotFound while it lacks a task that this one follows or depends on.
 		isEarly := k > 0 && needsOthers && errors.Is(err, ErrNotFound)
 		isTemporary := RefusedFor(err, api.Reason_NO_ROOM) || RefusedFor(err, api.Reason_MISSING_CHUNKS)
-		isDuplicate := l.original != nil && l.original.task != ""
+		// The farm has accepted an earlier submission with the same unique key. See link.original.
+		isDuplicate := l.original != nil && l.original.taskID != ""
 		switch {
-		case isDuplicate && (isEarly || isTemporary):
-			s.each(l.index, &api.Reply{Result: &api.Reply_Task{Task: &api.Task{Id: l.original.task}}})
+		case isDuplicate && (isEarly || isTemporary): // answer with the original's task
+			s.onReply(l.index, &api.Reply{Result: &api.Reply_Task{Task: &api.Task{Id: l.original.taskID}}})
 		case isEarly:
-			again = append(again, l.index)
+			tooEarly = append(tooEarly, l.index)
 		default:
 			s.failed[l.index] = err
 			if isTemporary && task.Namespace != "" {
@@ -122,7 +126,7 @@ func (s *sequence) settle(round []*link, errs []error) (again []int) {
 			}
 		}
 	}
-	return again
+	return tooEarly
 }
 
 // isUnanswered reports whether a call has ended without a decision of the farm.

@@ -8,7 +8,8 @@ import (
 	"farm/internal/api"
 )
 
-// In a chain, each submission follows the last one before it that is expected to create a task.
+// A chain orders the submissions to one namespace. Each submission names in Follows the task that
+// must exist before it: that of the last earlier submission that is expected to create a task.
 //
 // A submission that repeats the unique key of an earlier one is expected to create none. In the
 // list A, B, C, where A and B share a key, C therefore follows A. But A can end before B arrives,
@@ -26,7 +27,7 @@ type link struct {
 	index    int       // in sequence.calls
 	call     *api.Call // a copy, because the connection may still read the calls of an earlier round
 	original *link     // the submission whose unique key it repeats; can be nil
-	task     string    // the ID in the farm's answer; empty after an error
+	taskID   string    // the ID in the farm's answer; empty after an error
 }
 
 // newRound returns the calls with these indexes, without any order.
@@ -53,12 +54,13 @@ func (s *sequence) chain(round []*link, isFirstRound bool) {
 			continue
 		}
 		original := originals[task.Unique.GetKey()]
-		if original != nil && standsFor(original.call.GetSubmit(), task) {
-			l.original, task.Follows = original, task.Id // following itself, it can never create a task
+		if original != nil && canBeDuplicate(original.call.GetSubmit(), task) {
+			l.original = original
+			task.Follows = task.Id // following itself, it can never create a task
 			continue
 		}
 		task.Follows = last[chain]
-		if s.old[l.index] {
+		if s.idInUse[l.index] { // its task exists already, so following it would order nothing
 			continue
 		}
 		last[chain] = task.Id
@@ -71,10 +73,10 @@ func (s *sequence) chain(round []*link, isFirstRound bool) {
 	}
 }
 
-// standsFor reports whether a later task with the same unique key can count as a duplicate of the
-// first. A past deadline or a failed dependency ends a task at once, and frees its key without any
-// work. So the farm must decide on a task with other conditions.
-func standsFor(first, later *api.Submit) bool {
+// canBeDuplicate reports whether a later task with the same unique key can count as a duplicate of
+// the first. A past deadline or a failed dependency ends a task at once, and frees its key without
+// any work. So the farm must decide on a task with other conditions.
+func canBeDuplicate(first, later *api.Submit) bool {
 	sameDeadline := first.Deadline == later.Deadline && first.Within == later.Within
 	sameDependencies := slices.Equal(first.After, later.After) && first.AfterWhen == later.AfterWhen
 	return first.Id != later.Id && first.Job == later.Job && sameDeadline && sameDependencies

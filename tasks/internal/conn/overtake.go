@@ -17,7 +17,7 @@ func isUrgent(msg *api.Call) bool {
 	switch msg.Op.(type) {
 	case *api.Call_Status, *api.Call_Cancel, *api.Call_CancelJob, *api.Call_RemoveJob:
 		return true
-	case *api.Call_GetJob: // the removal of a job begins with it
+	case *api.Call_GetJob: // the removal of a job begins with this call
 		return !msg.GetGetJob().GetWait() && !msg.Stale // a Stale read accepts any node's state
 	}
 	return false
@@ -26,6 +26,7 @@ func isUrgent(msg *api.Call) bool {
 // congestedSession returns the current session if a new call may have to wait behind other calls,
 // and otherwise nil.
 func (c *Conn) congestedSession() *session {
+	// Probe whether a small call would get credit, without keeping that credit.
 	hasCredit := c.pendingCredit.TryAcquire(callOverhead + largeCall)
 	if hasCredit {
 		c.pendingCredit.Release(callOverhead + largeCall)
@@ -34,7 +35,8 @@ func (c *Conn) congestedSession() *session {
 	defer c.mu.Unlock()
 	// The stream is free if a call gets credit and the node has answered the newest large call, or
 	// a later one.
-	if !c.hasFloor || (hasCredit && c.answeredSeq >= c.largeSeq) {
+	isFree := hasCredit && c.answeredSeq >= c.largeSeq
+	if isFree || !c.hasFloor { // no call may overtake the check of the feature level
 		return nil
 	}
 	return c.session

@@ -24,6 +24,9 @@ import (
 	"farm/internal/credential"
 )
 
+// This file has the life of a stream. run loops over sessions: openAny connects to some node, and
+// runSession serves the stream with the goroutines write and read until it breaks.
+
 // session is one stream to a node.
 type session struct {
 	addr   string
@@ -39,7 +42,7 @@ type session struct {
 	lastReply  time.Time // when the newest reply arrived, not counting replies to the client's own calls
 	lastServed time.Time // when a node last served a user's call
 
-	settled      bool // the client has decided whether to leave this node for the leader
+	moveDecided  bool // the client has decided whether to leave this node for the leader
 	nodeReceives bool // the node has acknowledged bytes since the last observeTransfer
 }
 
@@ -47,16 +50,16 @@ type session struct {
 func (c *Conn) run() {
 	failures := 0 // failures in a row
 	for c.ctx.Err() == nil {
-		s, round, err := c.openAny() // round is the number of known addresses
+		s, addrCount, err := c.openAny()
 		c.setDenied(err)
 		if err != nil {
-			failures += round - 1 // openAny has tried each address
+			failures += addrCount - 1 // openAny has tried each address
 		} else {
 			begun := time.Now()
 			if err = c.runSession(s); !errors.Is(err, errMove) {
 				err = fmt.Errorf("%s: %w", s.addr, err)
 			}
-			if time.Since(begun) > maxBackoff {
+			if time.Since(begun) > maxBackoff { // the session has worked for a while
 				failures = 0
 			}
 		}
@@ -67,18 +70,18 @@ func (c *Conn) run() {
 		if c.downSince.IsZero() {
 			c.downSince = time.Now()
 		}
-		slower := c.slowness() // the idle clients of a large farm fail together, so they pause longer
+		factor := c.intervalFactor() // the idle clients of a large farm fail together, so they pause longer
 		c.mu.Unlock()
 		// Try each address once before the first pause.
 		failures++
-		if failures >= round && !errors.Is(err, errMove) {
-			c.Pause(c.ctx, time.Duration(slower)*backoffFor(failures-round))
+		if failures >= addrCount && !errors.Is(err, errMove) {
+			c.Pause(c.ctx, time.Duration(factor)*backoffFor(failures-addrCount))
 		}
 	}
 }
 
 // nextAddress returns the address to try next and the number of known addresses.
-func (c *Conn) nextAddress() (addr string, round int) {
+func (c *Conn) nextAddress() (addr string, addrCount int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	addr = c.preferredAddr
@@ -94,7 +97,8 @@ func (c *Conn) nextAddress() (addr string, round int) {
 // backoffFor returns the pause after the n-th failure in a row. It is random within a range, so
 // that clients which failed together do not return together.
 func backoffFor(n int) time.Duration {
-	d := min(minBackoff<<min(max(n, 0), 10), maxBackoff)
+	const maxDoublings = 10 // keeps the shift from overflowing
+	d := min(minBackoff<<min(max(n, 0), maxDoublings), maxBackoff)
 	return d/2 + rand.N(d/2+1)
 }
 
@@ -128,87 +132,111 @@ var dialOptions = []grpc.DialOption{
 // returns the number of known nodes. An error means that no node accepted. While some addresses
 // stay silent, openAny retries those addresses from the caller of Open that have failed, because
 // the members' own addresses may be out of the client's reach.
-func (c *Conn) openAny() (s *session, round int, err error) {
-	type opened struct {
-		s    *session
-		err  error
-		took time.Duration
-	}
-	answers := make(chan opened, MaxNodes)
-	var tried []*session
-	var again []string // given addresses that have failed
-	next := func(addr string, n int) {
-		ctx, fail := context.WithCancelCause(c.ctx)
-		x := &session{addr: addr, ctx: ctx, fail: fail}
-		tried, round = append(tried, x), min(n, MaxNodes)
-		c.stopped.Go(func() {
-			began := time.Now()
-			err := c.open(x)
-			answers <- opened{x, err, time.Since(began)}
-		})
-	}
+func (c *Conn) openAny() (s *session, addrCount int, err error) {
+	race := &dialRace{conn: c, results: make(chan dialResult, MaxNodes)}
 	first, known := c.nextAddress()
-	defer AwaitDialTurn(c.ctx, first)()
-	next(first, known)
+	endTurn := AwaitDialTurn(c.ctx, first)
+	defer endTurn()
+	race.start(first, known)
 	c.mu.Lock()
-	dialNext := time.NewTicker(parallelDialDelay * time.Duration(c.slowness()))
+	dialNext := time.NewTicker(parallelDialDelay * time.Duration(c.intervalFactor()))
 	c.mu.Unlock()
 	defer dialNext.Stop()
 	fastest := time.Duration(math.MaxInt64)
 	defer func() { c.recordDials(s != nil, fastest) }()
-	for pending := 1; pending > 0; {
+	for race.running > 0 {
 		select {
-		case a := <-answers:
-			pending--
-			fastest = min(fastest, a.took)
-			if a.err == nil {
-				for _, x := range tried {
-					if x != a.s {
-						x.fail(errMove)
-					}
-				}
-				// Close the connections of the other attempts if they still succeed.
-				c.stopped.Go(func() {
-					for range pending {
-						if late := <-answers; late.err == nil {
-							late.s.client.Close()
-						}
-					}
-				})
-				return a.s, round, nil
+		case result := <-race.results:
+			race.running--
+			fastest = min(fastest, result.took)
+			if result.err == nil {
+				race.cancelOthers(result.session)
+				return result.session, race.addrCount, nil
 			}
-			a.s.fail(a.err)
-			if errors.Is(a.err, ErrDenied) { // a refusal of the client outranks other errors
-				err = a.err
-			} else if !errors.Is(err, ErrDenied) {
-				err = fmt.Errorf("%s: %w", a.s.addr, a.err)
-				if slices.Contains(c.givenAddrs, a.s.addr) {
-					again = append(again, a.s.addr)
-				}
-			}
+			race.recordFailure(result)
 		case <-dialNext.C:
-			if len(again) > 0 && len(tried) >= round && len(tried) < MaxNodes {
-				next(again[0], round)
-				again = again[1:]
-				pending++
+			triedAll := len(race.tried) >= race.addrCount
+			if triedAll && len(race.failedGiven) > 0 && len(race.tried) < MaxNodes {
+				race.start(race.failedGiven[0], race.addrCount)
+				race.failedGiven = race.failedGiven[1:]
 			}
 		}
-		if len(tried) < round {
-			next(c.nextAddress())
-			pending++
+		if len(race.tried) < race.addrCount {
+			race.start(c.nextAddress())
 		}
 	}
-	return nil, round, err
+	return nil, race.addrCount, race.err
+}
+
+// dialRace holds the concurrent attempts of one call of openAny.
+type dialRace struct {
+	conn        *Conn
+	results     chan dialResult
+	addrCount   int        // number of known addresses
+	tried       []*session // one for each attempt
+	running     int        // number of attempts whose results are not taken yet
+	failedGiven []string   // addresses from the caller of Open that have failed
+	err         error      // the most telling error so far
+}
+
+type dialResult struct {
+	session *session
+	err     error
+	took    time.Duration
+}
+
+// start begins an attempt to connect to an address.
+func (r *dialRace) start(addr string, addrCount int) {
+	ctx, fail := context.WithCancelCause(r.conn.ctx)
+	s := &session{addr: addr, ctx: ctx, fail: fail}
+	r.tried = append(r.tried, s)
+	r.addrCount = min(addrCount, MaxNodes)
+	r.running++
+	r.conn.goroutines.Go(func() {
+		began := time.Now()
+		err := r.conn.open(s)
+		r.results <- dialResult{session: s, err: err, took: time.Since(began)}
+	})
+}
+
+// cancelOthers ends all attempts but the winner, and closes their connections if they still
+// succeed.
+func (r *dialRace) cancelOthers(winner *session) {
+	for _, s := range r.tried {
+		if s != winner {
+			s.fail(errMove)
+		}
+	}
+	r.conn.goroutines.Go(func() {
+		for range r.running {
+			if late := <-r.results; late.err == nil {
+				late.session.client.Close()
+			}
+		}
+	})
+}
+
+func (r *dialRace) recordFailure(result dialResult) {
+	result.session.fail(result.err)
+	if errors.Is(result.err, ErrDenied) { // a refusal of the client outranks other errors
+		r.err = result.err
+	} else if !errors.Is(r.err, ErrDenied) {
+		addr := result.session.addr
+		r.err = fmt.Errorf("%s: %w", addr, result.err)
+		if slices.Contains(r.conn.givenAddrs, addr) {
+			r.failedGiven = append(r.failedGiven, addr)
+		}
+	}
 }
 
 // open opens the stream of a session.
 func (c *Conn) open(s *session) error {
 	c.mu.Lock()
-	first := c.cluster == ""
+	isFirstContact := c.cluster == ""
 	c.mu.Unlock()
 	// Without the cluster's ID, the client would not notice that an outdated address leads to
 	// another farm.
-	if first {
+	if isFirstContact {
 		if err := hosts.Refresh(s.ctx, s.addr); err != nil {
 			return err
 		}
@@ -235,7 +263,8 @@ func (c *Conn) runSession(s *session) error {
 	defer s.client.Close()
 	s.lastReply = time.Now()
 	s.lastServed = s.lastReply
-	s.probe, s.acknowledge = slowlink.NewProbe(s.stream.Context()), make(chan struct{}, 1)
+	s.probe = slowlink.NewProbe(s.stream.Context())
+	s.acknowledge = make(chan struct{}, 1)
 	c.beginSession(s)
 	var writer sync.WaitGroup
 	writer.Go(func() { c.write(s) })
@@ -273,8 +302,8 @@ func (c *Conn) WithCluster(ctx context.Context) context.Context {
 // setSession makes s the current session. The caller must hold mu.
 func (c *Conn) setSession(s *session) {
 	c.session = s
-	close(c.changed)
-	c.changed = make(chan struct{})
+	close(c.sessionChanged)
+	c.sessionChanged = make(chan struct{})
 }
 
 // beginSession makes s the current session and enqueues all calls without an answer, in the order
@@ -285,16 +314,16 @@ func (c *Conn) beginSession(s *session) {
 	c.queue = c.queue[:0]
 	c.abandoned = nil // these reads have ended with their stream
 	c.answeredSeq = 0
-	c.refusal = nil // the nodes may have restarted with a newer version
-	for _, cl := range c.pending {
-		if !cl.internal && !c.holdsBack(cl) {
-			cl.sent = time.Time{}
-			c.queue = append(c.queue, cl)
-			cl.queued = true
+	c.levelErr = nil // the nodes may have restarted with a newer version
+	for _, call := range c.pending {
+		if !call.internal && !c.holdsBack(call) {
+			call.sent = time.Time{}
+			c.queue = append(c.queue, call)
+			call.queued = true
 		}
 	}
 	slices.SortFunc(c.queue, func(a, b *Call) int { return cmp.Compare(a.msg.Seq, b.msg.Seq) })
-	c.removeAllPending(func(cl *Call) bool { return cl.internal })
+	c.removeAllPending(func(call *Call) bool { return call.internal })
 	c.setSession(s)
 	c.askMembers(s)
 }
@@ -307,7 +336,7 @@ func (c *Conn) write(s *session) {
 		batch := c.nextBatch()
 		if len(batch)+len(abandoned) == 0 {
 			select {
-			case <-c.wake:
+			case <-c.queueGrew:
 				continue
 			case <-s.acknowledge: // send the empty batch
 			case <-s.ctx.Done():
@@ -331,11 +360,11 @@ func (c *Conn) refuseInvalid(m proto.Message) proto.Message {
 			continue
 		}
 		c.mu.Lock()
-		cl := c.pending[msg.Seq]
-		waits := cl != nil && c.removePending(cl)
+		call := c.pending[msg.Seq]
+		wasPending := call != nil && c.removePending(call)
 		c.mu.Unlock()
-		if waits {
-			cl.done(nil, fmt.Errorf("%w: %w", ErrInvalid, cmp.Or(text.Check(msg), err)))
+		if wasPending {
+			call.done(nil, fmt.Errorf("%w: %w", ErrInvalid, cmp.Or(text.Check(msg), err)))
 		}
 	}
 	return rest
@@ -359,105 +388,116 @@ func (c *Conn) nextBatch() []*api.Call {
 		return nil
 	}
 	now := time.Now()
-	out := make([]*api.Call, 0, min(len(c.queue), maxBatchCalls))
-	bytes, n := 0, 0
-	for _, cl := range c.queue {
-		if len(out) == maxBatchCalls || len(out) > 0 && bytes+cl.size > maxBatchBytes {
+	batch := make([]*api.Call, 0, min(len(c.queue), maxBatchCalls))
+	bytes, dequeued := 0, 0
+	for _, call := range c.queue {
+		if len(batch) == maxBatchCalls || (len(batch) > 0 && bytes+call.size > maxBatchBytes) {
 			break
 		}
-		n++
-		cl.queued = false
-		if c.pending[cl.msg.Seq] != cl {
+		dequeued++
+		call.queued = false
+		if !c.isPending(call) {
 			continue // the call was abandoned
 		}
-		cl.sent = now
-		bytes += cl.size
-		out = append(out, cl.msg)
+		call.sent = now
+		bytes += call.size
+		batch = append(batch, call.msg)
 	}
-	c.queue = slices.Delete(c.queue, 0, n)
-	return out
+	c.queue = slices.Delete(c.queue, 0, dequeued)
+	return batch
 }
 
 // read passes replies to their calls until the stream breaks.
 func (c *Conn) read(s *session) error {
-	type end struct {
-		cl    *Call
+	type answer struct {
+		call  *Call
 		reply *api.Reply
 	}
-	var ends []end
+	var answers []answer
 	for {
 		replies, err := s.stream.Recv()
 		if err != nil {
 			return err
 		}
-		ends = ends[:0]
+		answers = answers[:0]
 		c.mu.Lock()
 		now := time.Now()
 		c.downSince = time.Time{}
 		// A node sends empty messages while it receives a large one.
 		s.nodeReceives = s.nodeReceives || len(replies.Replies) == 0
-		for _, r := range replies.Replies {
-			c.answeredSeq = max(c.answeredSeq, r.Seq)
-			cl := c.pending[r.Seq]
-			if cl == nil || !cl.internal {
-				s.lastReply = now
+		for _, reply := range replies.Replies {
+			if call := c.acceptReply(s, reply, now); call != nil {
+				answers = append(answers, answer{call, reply})
 			}
-			if cl == nil {
-				continue // the call was abandoned
-			}
-			if code := r.GetError().GetCode(); code == api.Code_UNAVAILABLE || code == api.Code_NOT_LEADER {
-				c.retryLater(s, cl, r.Error, now)
-				continue
-			}
-			// One round of waiting for room has ended. Keep the reason, and submit again.
-			if r.GetError().GetCode() == api.Code_TIMEOUT && cl.msg.GetSubmit().GetRoomWait() > 0 {
-				cl.noRoom, cl.sent = ReplyError(&api.Error{Code: api.Code_LIMIT, Reason: api.Reason_NO_ROOM, Message: r.Error.Message}), time.Time{}
-				cl.msg = proto.CloneOf(cl.msg) // gRPC may still read the old message
-				cl.waitForRoom(now)
-				c.enqueue(cl)
-				continue
-			}
-			if !cl.internal {
-				s.lastServed = now
-			}
-			if cl.size > largeCall {
-				c.lastAccepted = now
-			}
-			c.removePending(cl)
-			ends = append(ends, end{cl, r})
 		}
 		c.mu.Unlock()
-		for _, e := range ends {
-			if e.reply.Error != nil {
-				e.cl.done(nil, ReplyError(e.reply.Error))
+		for _, a := range answers {
+			if a.reply.Error != nil {
+				a.call.done(nil, ReplyError(a.reply.Error))
 			} else {
-				e.cl.done(e.reply, nil)
+				a.call.done(a.reply, nil)
 			}
 		}
-		clear(ends)
+		clear(answers)
 	}
+}
+
+// acceptReply returns the call that a reply ends. It returns nil if the call was abandoned, or if
+// the reply only means that the call must be repeated. The caller must hold mu.
+func (c *Conn) acceptReply(s *session, reply *api.Reply, now time.Time) *Call {
+	c.answeredSeq = max(c.answeredSeq, reply.Seq)
+	call := c.pending[reply.Seq]
+	if call == nil || !call.internal {
+		s.lastReply = now
+	}
+	if call == nil {
+		return nil
+	}
+	code := reply.GetError().GetCode()
+	if isRetriable(code) {
+		c.retryLater(s, call, reply.Error, now)
+		return nil
+	}
+	// One round of waiting for room has ended. Keep the reason, and submit again.
+	if code == api.Code_TIMEOUT && call.msg.GetSubmit().GetRoomWait() > 0 {
+		call.noRoom = ReplyError(&api.Error{Code: api.Code_LIMIT, Reason: api.Reason_NO_ROOM, Message: reply.Error.Message})
+		call.sent = time.Time{}
+		call.msg = proto.CloneOf(call.msg) // gRPC may still read the old message
+		call.setRoomWait(now)
+		c.enqueue(call)
+		return nil
+	}
+	if !call.internal {
+		s.lastServed = now
+	}
+	if call.size > largeCall {
+		c.lastAccepted = now
+	}
+	c.removePending(call)
+	return call
 }
 
 // retryLater repeats a call after a pause, because the node could not serve it. If the node has
 // served no call for a while, retryLater ends the session, and the client tries another node. The
 // caller must hold mu.
-func (c *Conn) retryLater(s *session, cl *Call, why *api.Error, now time.Time) {
-	if cl.internal {
-		c.removePending(cl)
-		c.noteLevel(0) // 0: the node has not stated a level
+func (c *Conn) retryLater(s *session, call *Call, why *api.Error, now time.Time) {
+	if call.internal {
+		c.removePending(call)
+		c.recordLevel(0) // 0: the node has not stated a level
 		return
 	}
 	c.lastErr = fmt.Errorf("%s: %s", s.addr, why.Message)
-	if cl.refusedSince.IsZero() {
-		cl.refusedSince = now
+	if call.refusedSince.IsZero() {
+		call.refusedSince = now
 	}
-	cl.sent = time.Time{}
-	cl.tries++
-	time.AfterFunc(backoffFor(cl.tries-1), func() {
+	call.sent = time.Time{}
+	call.tries++
+	time.AfterFunc(backoffFor(call.tries-1), func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if !cl.queued && cl.sent.IsZero() && c.pending[cl.msg.Seq] == cl {
-			c.enqueue(cl)
+		// A new session may have queued or sent the call meanwhile.
+		if !call.queued && call.sent.IsZero() && c.isPending(call) {
+			c.enqueue(call)
 		}
 	})
 	if now.Sub(s.lastServed) > refusedTimeout {

@@ -7,7 +7,8 @@ import (
 	"farm/internal/base/net/slowlink"
 )
 
-// checkTimeouts ends calls that have timed out and streams that have gone silent.
+// checkTimeouts ends calls that have timed out and streams that have gone silent, and repeats the
+// question for the members. It runs until the connection is closed.
 func (c *Conn) checkTimeouts() {
 	tick := time.NewTimer(checkInterval)
 	defer tick.Stop()
@@ -15,7 +16,7 @@ func (c *Conn) checkTimeouts() {
 		select {
 		case <-c.ctx.Done():
 			return
-		case <-c.active:
+		case <-c.wakeTimeouts:
 			c.mu.Lock()
 			tick.Reset(c.nextCheck(time.Now()))
 			c.mu.Unlock()
@@ -26,22 +27,23 @@ func (c *Conn) checkTimeouts() {
 		now := time.Now()
 		c.checkSession(now)
 		c.refreshMembers(now)
-		late := c.removeAllPending(func(cl *Call) bool { return !cl.internal && c.timedOut(cl, now) })
+		late := c.removeAllPending(func(call *Call) bool { return !call.internal && c.timedOut(call, now) })
 		tick.Reset(c.nextCheck(now))
 		c.mu.Unlock()
-		for _, cl := range late {
-			cl.done(nil, c.withLastError(fmt.Errorf("%w: no answer within %v", ErrUnavailable, c.timeout)))
+		for _, call := range late {
+			call.done(nil, c.withLastError(fmt.Errorf("%w: no answer within %v", ErrUnavailable, c.timeout)))
 		}
 	}
 }
 
 // nextCheck returns the time until checkTimeouts has work. Without pending calls, that is the next
-// question for the members. The caller must hold mu.
+// question for the members. While the client is idle, nextCheck sets timeoutsAsleep, so that a new
+// call wakes checkTimeouts. The caller must hold mu.
 func (c *Conn) nextCheck(now time.Time) time.Duration {
-	c.dormant = c.idle()
+	c.timeoutsAsleep = c.idle()
 	switch {
 	case len(c.pending) > 0:
-		return checkInterval * time.Duration(c.slowness())
+		return checkInterval * time.Duration(c.intervalFactor())
 	case c.session == nil || c.membersCall == nil:
 		return c.askInterval()
 	}
@@ -51,30 +53,31 @@ func (c *Conn) nextCheck(now time.Time) time.Duration {
 // timedOut reports whether a call has timed out. A short call may take c.timeout from its start.
 // For a long call, only the time without a usable node counts. A call that waits behind a slow
 // transfer has more time. The caller must hold mu.
-func (c *Conn) timedOut(cl *Call, now time.Time) bool {
-	since := cl.started
-	if c.holdsBack(cl) {
+func (c *Conn) timedOut(call *Call, now time.Time) bool {
+	since := call.started
+	if c.holdsBack(call) {
 		return now.Sub(since) > c.timeout
 	}
-	if cl.refusedSince.Before(c.lastAccepted) {
-		cl.refusedSince = time.Time{} // the farm works again, and the repeated call waits behind other inputs
+	if call.refusedSince.Before(c.lastAccepted) {
+		call.refusedSince = time.Time{} // the farm works again, and the repeated call waits behind other inputs
 	}
-	refusedTooLong := !cl.refusedSince.IsZero() && now.Sub(cl.refusedSince) > c.timeout
+	refusedTooLong := !call.refusedSince.IsZero() && now.Sub(call.refusedSince) > c.timeout
 	// A slow transfer is making progress, and this call's answer may be waiting behind it.
-	if !refusedTooLong && now.Sub(c.lastTransfer) <= c.timeout && now.Sub(since) < slowlink.Allowance(maxPending) {
+	isBehindTransfer := now.Sub(c.lastTransfer) <= c.timeout && now.Sub(since) < slowlink.Allowance(maxPending)
+	if isBehindTransfer && !refusedTooLong {
 		return false
 	}
-	if cl.long {
-		if !cl.sent.IsZero() && now.Sub(cl.sent) > c.timeout/3*2 {
+	if call.long {
+		if !call.sent.IsZero() && now.Sub(call.sent) > c.timeout/3*2 {
 			// The node has kept the repeated call for long, so it has accepted it.
-			cl.refusedSince = time.Time{}
+			call.refusedSince = time.Time{}
 		}
 		switch {
-		case !cl.refusedSince.IsZero():
-			since = cl.refusedSince
-		case c.downSince.IsZero():
+		case !call.refusedSince.IsZero(): // nodes answer, but cannot serve the call
+			since = call.refusedSince
+		case c.downSince.IsZero(): // a node works on the call
 			return false
-		case c.downSince.After(cl.started):
+		case c.downSince.After(call.started): // the connection was lost during the call
 			since = c.downSince
 		}
 	}
@@ -92,8 +95,8 @@ func (c *Conn) checkSession(now time.Time) {
 	if now.Sub(c.lastTransfer) <= memberTimeout { // a slow transfer excuses the node's silence
 		return
 	}
-	owed := func(cl *Call, limit time.Duration) bool { return !cl.sent.IsZero() && now.Sub(cl.sent) > limit }
-	if a := c.membersCall; a != nil && c.pending[a.msg.Seq] == a && owed(a, c.answerTimeout()) {
+	isOverdue := func(call *Call, limit time.Duration) bool { return !call.sent.IsZero() && now.Sub(call.sent) > limit }
+	if c.awaitsMembers() && isOverdue(c.membersCall, c.answerTimeout()) {
 		c.stalls = min(c.stalls+1, maxStalls)
 		s.fail(ErrStalled)
 		return
@@ -101,8 +104,8 @@ func (c *Conn) checkSession(now time.Time) {
 	if now.Sub(s.lastReply) <= stallTimeout || now.Sub(c.lastTransfer) <= stallTimeout {
 		return
 	}
-	for _, cl := range c.pending {
-		if !cl.long && owed(cl, stallTimeout+slowlink.Allowance(cl.size)) { // the links between nodes can be slow too
+	for _, call := range c.pending {
+		if !call.long && isOverdue(call, stallTimeout+slowlink.Allowance(call.size)) { // the links between nodes can be slow too
 			s.fail(ErrStalled)
 			return
 		}

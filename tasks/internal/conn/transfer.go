@@ -12,10 +12,10 @@ const congestedAfter = 2 * checkInterval
 
 // observeTransfer records the progress of a transfer that delays answers. The caller must hold mu.
 func (c *Conn) observeTransfer(s *session, now time.Time) {
-	receiving, sending := s.probe.Progressed(), s.nodeReceives
+	receiving := s.probe.Progressed()
+	sending := s.nodeReceives
 	s.nodeReceives = false
-	question := c.membersCall
-	if question == nil || c.pending[question.msg.Seq] != question || now.Sub(question.started) < congestedAfter {
+	if !c.awaitsMembers() || now.Sub(c.membersCall.started) < congestedAfter {
 		return
 	}
 	if receiving || sending {

@@ -1,5 +1,5 @@
-// Package fake is a node whose answers a test chooses, for the tests of the client. It has no state and no rules;
-// package taskstest has a farm with both.
+// Package fake is a node whose answers a test chooses, for the tests of the client. It has no state
+// and no rules; package taskstest has a farm with both.
 package fake
 
 import (
@@ -18,14 +18,14 @@ import (
 
 // Answer returns the reply to a call, or nil to send none now. A test can also answer later on the
 // stream, in any order. A returned status without a level gets api.FloorLevel.
-type Answer func(n *Node, st *Stream, c *api.Call) *api.Reply
+type Answer func(n *Node, st *Stream, call *api.Call) *api.Reply
 
 // Node is a node that records its calls. Set its fields before the first call.
 type Node struct {
 	api.UnimplementedFarmServer
 	Addr    string       // set by Listen
 	Server  *grpc.Server // can get further services before Listen
-	OnWatch func(q *api.WatchRequest, g api.Farm_WatchServer) error
+	OnWatch func(q *api.WatchRequest, stream api.Farm_WatchServer) error
 	Forgets bool // the node records no calls, for benchmarks
 
 	answer Answer
@@ -79,42 +79,42 @@ func (n *Node) Stop() { n.Server.Stop() }
 
 // Stream is one stream of a client.
 type Stream struct {
-	mu sync.Mutex
-	g  api.Farm_DoServer
+	mu     sync.Mutex
+	server api.Farm_DoServer
 }
 
 // Send sends replies, which must have the numbers of their calls.
 func (s *Stream) Send(replies ...*api.Reply) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	_ = s.g.Send(&api.Replies{Replies: replies}) // the client may have left
+	_ = s.server.Send(&api.Replies{Replies: replies}) // the client may have left
 }
 
 // Do implements api.FarmServer.
-func (n *Node) Do(g api.Farm_DoServer) error {
-	md, _ := metadata.FromIncomingContext(g.Context())
+func (n *Node) Do(stream api.Farm_DoServer) error {
+	md, _ := metadata.FromIncomingContext(stream.Context())
 	n.mu.Lock()
 	n.clusters = append(n.clusters, strings.Join(md.Get(api.ClusterKey), ","))
 	n.mu.Unlock()
-	st := &Stream{g: g}
+	client := &Stream{server: stream}
 	for {
-		m, err := g.Recv()
+		msg, err := stream.Recv()
 		if err != nil {
 			return err
 		}
-		n.record(m.Calls)
-		var out []*api.Reply
-		for _, c := range m.Calls {
-			if r := n.answer(n, st, c); r != nil {
-				r.Seq = c.Seq
+		n.record(msg.Calls)
+		var replies []*api.Reply
+		for _, call := range msg.Calls {
+			if r := n.answer(n, client, call); r != nil {
+				r.Seq = call.Seq
 				if s := r.GetStatus(); s != nil && s.Level == 0 {
 					s.Level = api.FloorLevel
 				}
-				out = append(out, r)
+				replies = append(replies, r)
 			}
 		}
-		if len(out) > 0 {
-			st.Send(out...)
+		if len(replies) > 0 {
+			client.Send(replies...)
 		}
 	}
 }
@@ -126,10 +126,12 @@ func (n *Node) record(batch []*api.Call) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	before := len(n.calls)
-	for _, c := range batch {
-		// Not a question that the client asks by itself.
-		if c.GetStatus() == nil || !c.Stale && !c.GetStatus().GetMembers() {
-			n.calls = append(n.calls, c)
+	for _, call := range batch {
+		// Leave out the questions that the client asks by itself.
+		status := call.GetStatus()
+		isInternal := status != nil && (call.Stale || status.GetMembers())
+		if !isInternal {
+			n.calls = append(n.calls, call)
 		}
 	}
 	if len(n.calls) > before {
@@ -138,7 +140,9 @@ func (n *Node) record(batch []*api.Call) {
 }
 
 // Watch implements api.FarmServer.
-func (n *Node) Watch(q *api.WatchRequest, g api.Farm_WatchServer) error { return n.OnWatch(q, g) }
+func (n *Node) Watch(q *api.WatchRequest, stream api.Farm_WatchServer) error {
+	return n.OnWatch(q, stream)
+}
 
 // Calls returns the calls that have arrived, without the reads of the status that a client makes by
 // itself.
@@ -173,8 +177,8 @@ func Failure(code api.Code, message string) *api.Reply {
 }
 
 // Default is the Answer of a node whose status is empty, and whose tasks all succeed at once.
-func Default(_ *Node, _ *Stream, c *api.Call) *api.Reply {
-	switch op := c.Op.(type) {
+func Default(_ *Node, _ *Stream, call *api.Call) *api.Reply {
+	switch op := call.Op.(type) {
 	case *api.Call_Status:
 		return &api.Reply{Result: &api.Reply_Status{Status: &api.Status{}}}
 	case *api.Call_Submit:

@@ -71,8 +71,9 @@ func Run(ctx context.Context, farm record.Farm, m *describe.Map, progress *send.
 	}
 	results := read.New(farm, m.ID, stream, out.Read)
 
-	more, err := delivery.Run(ctx, results, out.Yield)
+	wantsMore, err := delivery.Run(ctx, results, out.Yield)
 	closeStream()
+	// These calls record warnings about reused results that can be out of date.
 	job.LeaveFolder(ctx)
 	job.CompareShared(ctx)
 
@@ -81,13 +82,13 @@ func Run(ctx context.Context, farm record.Farm, m *describe.Map, progress *send.
 		// A job with Here has left a file in the client's folder, its mark, by which workers
 		// recognize that folder.
 		job.RemoveMarks(ctx)
-		if err != nil && ctx.Err() != nil { // joined tasks can still run
+		if err != nil && ctx.Err() != nil { // tasks that other tasks have submitted can still run
 			return job.Abandon(ctx, err)
 		}
-	// The farm has stopped the job at its limit of failed inputs, or because its fold could not
-	// begin. So there is nothing to cancel.
 	case limit.ByFarm:
-	case limit.Reached != nil || !more:
+		// The farm has stopped the job at its limit of failed inputs, or because its fold could not
+		// begin. So there is nothing to cancel.
+	case limit.Reached != nil || !wantsMore: // the client ends the job early
 		_ = job.Abandon(ctx, nil) // without a cause, it returns nil
 	default:
 		return job.Abandon(ctx, err)

@@ -16,7 +16,7 @@ func Arguments(encoded [][]byte) (*Parcel, error) {
 		return nil, err
 	}
 	p := &Parcel{what: "the arguments", Size: int64(len(b)), content: fileContent{bytes.NewReader(b), int64(len(b))}}
-	return p, p.describe(context.Background())
+	return p, p.computeManifest(context.Background())
 }
 
 // StoredArguments returns the parcel for arguments that only the farm has. It returns nil for nil.

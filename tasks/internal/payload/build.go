@@ -23,7 +23,7 @@ func (s loadedSource) program(ctx context.Context, built []gobuild.Executable) (
 	p := &Program{source: s}
 	for _, e := range built { // the garbage collector closes their files
 		content := &Parcel{what: "the program", Size: e.Size, content: fileContent{e.File, e.Size}}
-		if err := content.describe(ctx); err != nil {
+		if err := content.computeManifest(ctx); err != nil {
 			return nil, err
 		}
 		p.executables = append(p.executables, executable{e.Arch, content})
@@ -41,11 +41,11 @@ func (f fileContent) WriteTo(w io.Writer) (int64, error) {
 	return io.Copy(w, io.NewSectionReader(f.file, 0, f.size))
 }
 
-// loadedSource is the programSource of a folder.
+// loadedSource is the programSource of a folder. It caches the answers that are slow.
 type loadedSource struct {
 	*gobuild.Package
-	signatures *sync.Map // by function; each call of Signature parses packages again
-	refusals   *sync.Map // likewise for CheckVariables
+	signatures *sync.Map // records.Signature by function; each call of Package.Signature parses packages again
+	refusals   *sync.Map // *api.Finding of Package.CheckVariables by function
 }
 
 func (s loadedSource) checkVariables(ctx context.Context, function string) (*api.Finding, error) {
@@ -63,17 +63,17 @@ func (s loadedSource) signature(ctx context.Context, function string) records.Si
 	if known, ok := s.signatures.Load(function); ok {
 		return known.(records.Signature)
 	}
-	signature := s.Signature
-	if s.CheckMethod(function) == nil {
-		signature = s.MethodSignature
+	lookUp := s.Signature
+	if isMethod := s.CheckMethod(function) == nil; isMethod {
+		lookUp = s.MethodSignature
 	}
-	sig, err := signature(ctx, function)
+	sig, err := lookUp(ctx, function)
 	if err != nil { // CheckCall or the tasks report a function that cannot be called
 		return records.Signature{}
 	}
-	t := records.SignatureOf(sig)
-	s.signatures.Store(function, t)
-	return t
+	converted := records.SignatureOf(sig)
+	s.signatures.Store(function, converted)
+	return converted
 }
 
 func (s loadedSource) parameters(function string) (names []string) {
@@ -87,6 +87,8 @@ func (s loadedSource) parameters(function string) (names []string) {
 	return names
 }
 
+// asReleased builds the source again as the last release of farm would. It returns nil if that
+// fails, or if the folder has changed since p was built.
 func (s loadedSource) asReleased(ctx context.Context, p *Program) *Program {
 	source, err := s.AsReleased(ctx)
 	if err != nil {
@@ -96,19 +98,19 @@ func (s loadedSource) asReleased(ctx context.Context, p *Program) *Program {
 	if err != nil { // the package can use functions that the release lacks
 		return nil
 	}
-	earlier, err := s.program(ctx, built)
-	if err != nil || !s.stillGives(ctx, p) {
+	released, err := s.program(ctx, built)
+	if err != nil || !s.buildsSame(ctx, p) {
 		return nil
 	}
-	return earlier
+	return released
 }
 
-// stillGives reports whether building the folder again yields the same executables as p has.
-func (s loadedSource) stillGives(ctx context.Context, p *Program) bool {
+// buildsSame reports whether building the folder again yields the same executables as p has.
+func (s loadedSource) buildsSame(ctx context.Context, p *Program) bool {
 	built, err := s.Build(ctx, p.Archs())
 	if err != nil {
 		return false
 	}
-	now, err := s.program(ctx, built)
-	return err == nil && slices.EqualFunc(now.executables, p.executables, func(a, b executable) bool { return proto.Equal(a.Manifest, b.Manifest) })
+	rebuilt, err := s.program(ctx, built)
+	return err == nil && slices.EqualFunc(rebuilt.executables, p.executables, func(a, b executable) bool { return proto.Equal(a.Manifest, b.Manifest) })
 }

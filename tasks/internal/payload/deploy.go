@@ -26,7 +26,7 @@ func (p *Program) Origin(ctx context.Context) Origin { return p.source.origin(ct
 
 func (s loadedSource) origin(ctx context.Context, p *Program) Origin {
 	o := Origin{Commit: s.Commit(ctx), Signatures: s.Signatures(), Removers: s.Removers(ctx), Reads: s.Reads(), Tags: s.Tags()}
-	if o.Commit != "" && !s.stillGives(ctx, p) { // the folder has changed since the build
+	if o.Commit != "" && !s.buildsSame(ctx, p) { // the folder has changed since the build
 		o.Commit = ""
 	}
 	return o
@@ -45,10 +45,11 @@ func (p *Program) Annotate(ctx context.Context, d *schema.Description) error {
 // can hold. It needs the folder as it was at the build.
 func (p *Program) MarkSpareTypes(ctx context.Context, d *schema.Description) error {
 	s := p.source.(loadedSource)
-	if !slices.ContainsFunc(d.Types, func(t schema.Type) bool { return len(t.Holds) > 0 }) {
+	hasInterfaces := slices.ContainsFunc(d.Types, func(t schema.Type) bool { return len(t.Holds) > 0 })
+	if !hasInterfaces {
 		return nil
 	}
-	if !s.stillGives(ctx, p) {
+	if !s.buildsSame(ctx, p) {
 		return errors.New("the source has changed since the build")
 	}
 	return s.MarkSpareTypes(ctx, p.Archs()[0], d)
@@ -77,7 +78,7 @@ func (p *Program) CheckOnces(ctx context.Context, method string) error {
 
 // CheckMethods returns an error unless a deployment can have the program.
 func (p *Program) CheckMethods() error {
-	// A program without source has no such method.
+	// A program that was not built on this machine has no source, so the assertion fails.
 	source, isBuilt := p.source.(interface{ CheckMethods() error })
 	if !isBuilt {
 		return fmt.Errorf("%w: a deployment needs a Program from Client.Build", conn.ErrInvalid)

@@ -8,7 +8,8 @@ import (
 	"farm/internal/work/kinds"
 )
 
-// IsLarge reports whether a parcel is a large bundle. p can be nil.
+// IsLarge reports whether a parcel is a large bundle, which only a worker of kinds.LargeFilesLevel
+// accepts. p can be nil.
 func (p *Parcel) IsLarge() bool {
 	switch {
 	case p == nil:

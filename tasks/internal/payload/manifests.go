@@ -20,8 +20,8 @@ import (
 // not matter.
 
 const (
-	// cachedBundle is the size in bytes from which the manifest of a bundle is kept.
-	cachedBundle = 8 << 20
+	// minCachedBundle is the size in bytes from which the manifest of a bundle is kept.
+	minCachedBundle = 8 << 20
 	// maxManifests is the number of manifests in the cache.
 	maxManifests = 256
 	// settleTime is how long files must have been unchanged. A file system with a coarse clock
@@ -31,7 +31,7 @@ const (
 
 // manifestPath returns the file for the manifest of a bundle, or "" if it must not be kept.
 func manifestPath(list *bundle.List, now time.Time) string {
-	if list.Size() < cachedBundle {
+	if list.Size() < minCachedBundle {
 		return ""
 	}
 	sum, changed := list.Stamp()
@@ -47,17 +47,17 @@ func manifestCache() disk.UserCache {
 
 // DescribeBundle sets the manifest of a bundle's parcel, from the cache if possible.
 func (p *Parcel) DescribeBundle(ctx context.Context) error {
-	if p.cached == "" {
-		return p.describe(ctx)
+	if p.cachePath == "" {
+		return p.computeManifest(ctx)
 	}
-	p.Manifest = readManifest(p.cached)
+	p.Manifest = readManifest(p.cachePath)
 	if int64(p.Manifest.GetSize()) == p.Size { // false for a nil manifest
 		return nil
 	}
-	if err := p.describe(ctx); err != nil {
+	if err := p.computeManifest(ctx); err != nil {
 		return err
 	}
-	writeManifest(p.cached, p.Manifest)
+	writeManifest(p.cachePath, p.Manifest)
 	return nil
 }
 
@@ -65,8 +65,12 @@ func (p *Parcel) DescribeBundle(ctx context.Context) error {
 // manifest, followed by that encoding.
 func readManifest(path string) *api.Manifest {
 	b, err := os.ReadFile(path)
+	if err != nil || len(b) < chunk.HashBytes {
+		return nil
+	}
+	sum, encoded := chunk.Hash(b), b[chunk.HashBytes:]
 	m := &api.Manifest{}
-	if err != nil || len(b) < chunk.HashBytes || chunk.HashOf(b[chunk.HashBytes:]) != chunk.Hash(b) || proto.Unmarshal(b[chunk.HashBytes:], m) != nil {
+	if chunk.HashOf(encoded) != sum || proto.Unmarshal(encoded, m) != nil {
 		return nil
 	}
 	return m
@@ -83,7 +87,7 @@ func writeManifest(path string, m *api.Manifest) {
 
 // forgetManifest removes a wrong manifest from the cache.
 func forgetManifest(p *Parcel) {
-	if p.cached != "" {
-		_ = os.Remove(p.cached)
+	if p.cachePath != "" {
+		_ = os.Remove(p.cachePath)
 	}
 }

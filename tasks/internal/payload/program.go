@@ -43,7 +43,8 @@ type executable struct {
 func Stored(list []*api.Executable) *Program {
 	p := &Program{}
 	for _, e := range list {
-		p.executables = append(p.executables, executable{e.GetArch(), &Parcel{what: "the program", Size: int64(e.GetContent().GetSize()), Manifest: e.GetContent()}})
+		parcel := &Parcel{what: "the program", Size: int64(e.GetContent().GetSize()), Manifest: e.GetContent()}
+		p.executables = append(p.executables, executable{arch: e.GetArch(), Parcel: parcel})
 	}
 	return p
 }
@@ -70,6 +71,7 @@ func (p *Program) Size() (bytes int64) {
 func (p *Program) CheckCall(ctx context.Context, name string) error {
 	switch {
 	case p == nil:
+		return nil
 	case len(p.executables) == 0 || len(p.executables[0].Manifest.GetHashes()) == 0:
 		return fmt.Errorf("%w: the Program is empty: get one from Client.Build or Client.GetSchedule", conn.ErrInvalid)
 	case p.source != nil:
@@ -145,9 +147,9 @@ func (p *Program) OrReleased(ctx context.Context, request func(*Program) error) 
 	if p == nil || p.source == nil || !errors.Is(err, conn.ErrConflict) {
 		return err
 	}
-	if earlier := p.source.asReleased(ctx, p); earlier != nil {
-		if other := request(earlier); !errors.Is(other, conn.ErrConflict) {
-			return other
+	if released := p.source.asReleased(ctx, p); released != nil {
+		if retryErr := request(released); !errors.Is(retryErr, conn.ErrConflict) {
+			return retryErr
 		}
 	}
 	return err

@@ -12,19 +12,23 @@ import (
 	"farm/internal/command/shell"
 )
 
+// A command runs in a private folder on a worker. A program that it calls by a relative path must
+// therefore travel with the task. This file finds these programs, and adapts their paths.
+
 var errShells = errors.New("only a Command has Shell or Bash, and only one of them")
 
 // CheckShell returns an error unless the fields Shell and Bash suit a command line.
 func CheckShell(command []string, sh, bash bool) error {
-	if sh && bash || (sh || bash) && len(command) == 0 {
+	hasShell := sh || bash
+	if (sh && bash) || (hasShell && len(command) == 0) {
 		return errShells
 	}
 	return nil
 }
 
 // ScriptPrograms returns the programs of a script that travel with it, and the script as the worker
-// needs it. These are the files with a relative path that this machine has. The script may create
-// the others.
+// needs it. The programs that travel are the files with a relative path that this machine has. The
+// script may create the others.
 func ScriptPrograms(command []string) (programs []string, script string) {
 	script = strings.Join(command, " ")
 	var renamed []shell.Program
@@ -44,8 +48,8 @@ func ScriptPrograms(command []string) (programs []string, script string) {
 	return programs, shell.Rename(script, renamed)
 }
 
-// checkEnvironment returns an error if a program cannot travel without its virtual environment.
-func checkEnvironment(program string) error {
+// checkVirtualEnv returns an error if a program cannot travel without its virtual environment.
+func checkVirtualEnv(program string) error {
 	if folder := here.VirtualEnvOf(program); folder != "" {
 		return fmt.Errorf("%s belongs to the virtual environment %s, whose packages do not travel with it: use --here, or its absolute path if the workers have that", program, folder)
 	}

@@ -20,7 +20,7 @@ type SuppliedFile struct {
 // Store finds the files that travel with work. If it is nil, they are those of this machine.
 type Store map[string]SuppliedFile
 
-// Source returns the file or folder at a path, for a name in a bundle.
+// Source returns the file or folder at the path from, which gets the given name in a bundle.
 func (s Store) Source(name, from string) (bundle.Source, error) {
 	if s == nil {
 		return bundle.Source{Name: name, Path: from}, nil
@@ -38,14 +38,14 @@ func (s Store) Source(name, from string) (bundle.Source, error) {
 
 // checkProgram returns an error unless a command finds the program that its first word names. s
 // must not be nil.
-func (s Store) checkProgram(f Content, shared []bundle.Source) error {
-	if !Travels(f.Command) || f.provides(nil, f.Command) {
+func (s Store) checkProgram(content Content, shared []bundle.Source) error {
+	if !Travels(content.Command) || content.provides(nil, content.Command) { // without sources, provides looks only at granted folders
 		return nil
 	}
 	for _, source := range shared {
-		if source.Name == path.Clean(f.Command) && source.Executable {
+		if source.Name == path.Clean(content.Command) && source.Executable {
 			return nil
 		}
 	}
-	return fmt.Errorf("%w: the program %.200q is not among the supplied files, or is not executable", conn.ErrInvalid, f.Command)
+	return fmt.Errorf("%w: the program %.200q is not among the supplied files, or is not executable", conn.ErrInvalid, content.Command)
 }

@@ -21,6 +21,10 @@ import (
 	"farm/tasks/internal/conn"
 )
 
+// A request first goes to the farm without its files. Only if the farm answers that it lacks
+// chunks does the Carrier upload the parcels, and repeat the request. Until that request refers to
+// them, the chunks are unused: the farm limits their size, and removes them after some minutes.
+
 // Limits of uploads.
 const (
 	// MaxUploads is how often a request sends its parcels. The farm removes the chunks of an upload
@@ -84,13 +88,13 @@ func (c *Carrier) Counts() Counts {
 
 // CountSaved counts created files that the client has written.
 func (c *Carrier) CountSaved(files, bytes int64) {
-	c.change(func(now *Counts) {
-		now.SavedFiles += files
-		now.SavedBytes += bytes
+	c.updateCounts(func(counts *Counts) {
+		counts.SavedFiles += files
+		counts.SavedBytes += bytes
 	})
 }
 
-func (c *Carrier) change(fn func(*Counts)) {
+func (c *Carrier) updateCounts(fn func(*Counts)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	fn(&c.counts)
@@ -104,20 +108,20 @@ type Meter struct {
 
 // Expect announces bytes that the caller will send. The caller must close the meter.
 func (c *Carrier) Expect(bytes int64) *Meter {
-	c.change(func(now *Counts) { now.ToSend += bytes })
-	return &Meter{c, bytes}
+	c.updateCounts(func(counts *Counts) { counts.ToSend += bytes })
+	return &Meter{carrier: c, left: bytes}
 }
 
 // Add counts bytes that the farm has.
 func (m *Meter) Add(bytes int64) {
 	bytes = min(bytes, m.left)
 	m.left -= bytes
-	m.carrier.change(func(now *Counts) { now.Sent += bytes })
+	m.carrier.updateCounts(func(counts *Counts) { counts.Sent += bytes })
 }
 
 // Close withdraws the bytes that were not sent.
 func (m *Meter) Close() {
-	m.carrier.change(func(now *Counts) { now.ToSend -= m.left })
+	m.carrier.updateCounts(func(counts *Counts) { counts.ToSend -= m.left })
 }
 
 // Parcel is an executable or a bundle that a request refers to.
@@ -127,8 +131,8 @@ type Parcel struct {
 	content  io.WriterTo   // can be written repeatedly; nil if only the farm has the value
 	Manifest *api.Manifest // nil before the content was read
 
-	List   *bundle.List // content, if that is a bundle
-	cached string       // file that keeps the manifest, or empty
+	List      *bundle.List // content, if that is a bundle
+	cachePath string       // file that keeps the manifest, or empty
 }
 
 // ScanParcel returns the parcel of a bundle, without reading its files.
@@ -141,11 +145,11 @@ func ScanParcel(what string, sources []bundle.Source, attributes bool) (*Parcel,
 	if err != nil {
 		return nil, conn.Invalid(fmt.Errorf("%s: %w", what, err))
 	}
-	return &Parcel{what: what, Size: list.Size(), content: list, List: list, cached: manifestPath(list, time.Now())}, nil
+	return &Parcel{what: what, Size: list.Size(), content: list, List: list, cachePath: manifestPath(list, time.Now())}, nil
 }
 
-// describe sets the manifest.
-func (p *Parcel) describe(ctx context.Context) (err error) {
+// computeManifest sets the manifest.
+func (p *Parcel) computeManifest(ctx context.Context) (err error) {
 	p.Manifest, err = transfer.Describe(interruptible{ctx, p.content})
 	if ctx.Err() != nil {
 		return conn.ContextError(ctx)
@@ -219,13 +223,13 @@ func (c *Carrier) Upload(ctx context.Context, parcels []*Parcel, progress *Meter
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // ends the batch that is on its way after an error
-	u := transfer.NewUploader(ctx, c.putChunks)
-	u.Progress = progress.Add
+	uploader := transfer.NewUploader(ctx, c.putChunks)
+	uploader.Progress = progress.Add
 	for _, p := range parcels {
-		u.Keep(p.Manifest) // also the chunks of parcels that the farm has
+		uploader.Keep(p.Manifest) // also the chunks of parcels that the farm has
 	}
 	for _, p := range lacking {
-		m, err := u.Add(p.content)
+		m, err := uploader.Add(p.content)
 		switch {
 		case err != nil:
 			return fmt.Errorf("send %s: %w", p.what, err)
@@ -236,7 +240,7 @@ func (c *Carrier) Upload(ctx context.Context, parcels []*Parcel, progress *Meter
 			return fmt.Errorf("send %s: %w: the content has changed meanwhile; try again", p.what, conn.ErrConflict)
 		}
 	}
-	if err := u.Flush(); err != nil {
+	if err := uploader.Flush(); err != nil {
 		return fmt.Errorf("send files: %w", err)
 	}
 	return nil
@@ -245,16 +249,17 @@ func (c *Carrier) Upload(ctx context.Context, parcels []*Parcel, progress *Meter
 // selectLacking leaves out the large parcels that the farm has. It returns an error if the others
 // cannot fit.
 func (c *Carrier) selectLacking(ctx context.Context, parcels []*Parcel, progress *Meter) (lacking []*Parcel, err error) {
-	var bytes int64
+	var missingTotal int64
 	for _, p := range parcels {
+		// The client cannot ask about a parcel without a manifest, and a small one is not worth it.
 		if p.content != nil && (p.Manifest == nil || p.Size < largeParcel) {
 			lacking = append(lacking, p)
 			continue
 		}
-		switch n, err := c.lackingBytes(ctx, p.Manifest); {
+		switch missing, err := c.lackingBytes(ctx, p.Manifest); {
 		case err != nil:
 			return nil, err
-		case n == 0:
+		case missing == 0:
 			progress.Add(p.Size)
 		case p.content == nil: // only the farm has this parcel, so the client cannot send it
 			if err := c.checkKept(ctx, p); err != nil {
@@ -262,10 +267,11 @@ func (c *Carrier) selectLacking(ctx context.Context, parcels []*Parcel, progress
 			}
 			progress.Add(p.Size)
 		default:
-			lacking, bytes = append(lacking, p), bytes+n
+			lacking = append(lacking, p)
+			missingTotal += missing
 		}
 	}
-	return lacking, c.CheckSpace(ctx, bytes)
+	return lacking, c.CheckSpace(ctx, missingTotal)
 }
 
 // checkKept returns ErrNotFound if the farm lacks a parcel that the client cannot send. It reads
@@ -283,10 +289,10 @@ func (c *Carrier) checkKept(ctx context.Context, p *Parcel) error {
 // lackingBytes estimates how much of a value the farm lacks. The result is 0 only if it has all of
 // it.
 func (c *Carrier) lackingBytes(ctx context.Context, m *api.Manifest) (int64, error) {
-	lacking := 0
+	lacking := 0 // bytes of the hashes of the missing chunks
 	for hashes := range slices.Chunk(m.Hashes, transfer.MaxHashes*chunk.HashBytes) {
-		err := c.conn.WithChunkClient(ctx, func(ctx context.Context, pc api.PartsClient) error {
-			r, err := pc.Offer(ctx, &api.OfferParts{Hashes: hashes})
+		err := c.conn.WithChunkClient(ctx, func(ctx context.Context, client api.PartsClient) error {
+			r, err := client.Offer(ctx, &api.OfferParts{Hashes: hashes})
 			if r.GetError() != nil {
 				return &transfer.RefusedError{Err: r.Error}
 			}
@@ -297,6 +303,7 @@ func (c *Carrier) lackingBytes(ctx context.Context, m *api.Manifest) (int64, err
 			return 0, err
 		}
 	}
+	// The share of the missing hashes stands for the share of the missing bytes.
 	return int64(m.Size) * int64(lacking) / int64(max(len(m.Hashes), 1)), nil
 }
 
@@ -308,16 +315,17 @@ func (c *Carrier) CheckSpace(ctx context.Context, bytes int64) error {
 	if bytes == 0 {
 		return nil
 	}
-	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_Status{Status: &api.GetStatus{}}}, false)
-	switch s := r.GetStatus(); {
+	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_Status{Status: &api.GetStatus{}}}, conn.ShortCall)
+	switch status := r.GetStatus(); {
 	case errors.Is(err, conn.ErrDenied): // a token with the role "call" cannot ask, and learns of a lack of space with its submission
+		return nil
 	case err != nil:
 		return fmt.Errorf("status: %w", err)
-	case s.GetFull() != "":
-		return conn.ReplyError(&api.Error{Code: api.Code_LIMIT, Reason: api.Reason_NO_ROOM, Message: s.Full})
-	case bytes > FileSpace(s):
+	case status.GetFull() != "":
+		return conn.ReplyError(&api.Error{Code: api.Code_LIMIT, Reason: api.Reason_NO_ROOM, Message: status.Full})
+	case bytes > FileSpace(status):
 		return fmt.Errorf("%w: the files need %s, but the farm has room for %s: drop finished tasks with files, or %s",
-			conn.ErrLimit, resources.FormatSize(bytes), resources.FormatSize(FileSpace(s)), UseGrantedFolder)
+			conn.ErrLimit, resources.FormatSize(bytes), resources.FormatSize(FileSpace(status)), UseGrantedFolder)
 	}
 	return nil
 }
@@ -328,21 +336,21 @@ func FileSpace(s *api.Status) int64 { return int64(min(s.GetFileRoom(), math.Max
 // putChunks uploads chunks. It waits while the farm has no space for them, for example because of
 // the unused chunks of other clients.
 func (c *Carrier) putChunks(ctx context.Context, chunks []chunk.Chunk) error {
-	defer c.change(func(now *Counts) { now.Waiting = "" })
+	defer c.updateCounts(func(counts *Counts) { counts.Waiting = "" })
 	begun := time.Now()
 	for try := 0; ; try++ {
-		err := c.conn.WithChunkClient(ctx, func(ctx context.Context, pc api.PartsClient) error {
-			return transfer.Upload(ctx, pc, c.ownerIn(ctx), chunks)
+		err := c.conn.WithChunkClient(ctx, func(ctx context.Context, client api.PartsClient) error {
+			return transfer.Upload(ctx, client, c.ownerIn(ctx), chunks)
 		})
 		if !conn.RefusedFor(err, api.Reason_UPLOADS_FULL) || time.Since(begun) > maxUploadWait {
 			return err
 		}
-		c.change(func(now *Counts) { now.Waiting = err.Error() })
+		c.updateCounts(func(counts *Counts) { counts.Waiting = err.Error() })
 		c.conn.BackOff(ctx, try)
 	}
 }
 
-// MissingBytes returns the bytes that the farm lacks of the large ones among some parcels.
+// MissingBytes estimates how many bytes of some parcels the farm lacks. It ignores small parcels.
 func (c *Carrier) MissingBytes(ctx context.Context, parcels []*Parcel) (bytes int64, err error) {
 	for _, p := range parcels {
 		if p.Size < largeParcel {
@@ -362,7 +370,8 @@ func (c *Carrier) Do(ctx context.Context, call *api.Call, parcels []*Parcel) (r 
 	err = c.withParcels(ctx, parcels, func() (err error) {
 		// A long call if it waits for a result, or for loops to store their state before a
 		// deployment.
-		r, err = c.conn.Do(ctx, proto.CloneOf(call), call.GetSubmit().GetWait() || call.GetDeploy() != nil)
+		isLong := call.GetSubmit().GetWait() || call.GetDeploy() != nil
+		r, err = c.conn.Do(ctx, proto.CloneOf(call), isLong)
 		return err
 	})
 	return r, err

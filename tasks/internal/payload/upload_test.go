@@ -26,7 +26,7 @@ func TestManifestsOfUnchangedFilesAreKept(t *testing.T) {
 	dir := t.TempDir()
 	filled := func(name string) string {
 		path := filepath.Join(dir, name)
-		if err := os.WriteFile(path, bytes.Repeat([]byte(name), cachedBundle), 0o600); err != nil {
+		if err := os.WriteFile(path, bytes.Repeat([]byte(name), minCachedBundle), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		return path
@@ -42,7 +42,7 @@ func TestManifestsOfUnchangedFilesAreKept(t *testing.T) {
 		if manifestPath(p.List, changed.Add(settleTime/2)) != "" {
 			t.Error("a file that has just changed can have a cached manifest")
 		}
-		p.cached = manifestPath(p.List, changed.Add(time.Hour))
+		p.cachePath = manifestPath(p.List, changed.Add(time.Hour))
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		if !mayRead {
@@ -57,9 +57,9 @@ func TestManifestsOfUnchangedFilesAreKept(t *testing.T) {
 	if again := describe(false); again == nil || !proto.Equal(again.Manifest, first.Manifest) {
 		t.Error("the unchanged file was read again")
 	}
-	b, _ := os.ReadFile(first.cached)
+	b, _ := os.ReadFile(first.cachePath)
 	b[len(b)-1] ^= 1
-	if err := os.WriteFile(first.cached, b, 0o600); err != nil || describe(false) != nil || !proto.Equal(describe(true).Manifest, first.Manifest) {
+	if err := os.WriteFile(first.cachePath, b, 0o600); err != nil || describe(false) != nil || !proto.Equal(describe(true).Manifest, first.Manifest) {
 		t.Errorf("a damaged entry was used (%v)", err)
 	}
 	old, _ := os.Stat(path)

@@ -1,5 +1,7 @@
 // Package timeskip lets the farm in memory of package taskstest move the clocks of the workers in
-// its process.
+// its process. A worker of package tasks registers itself with Add. Before the farm skips time, it
+// finds each worker with Find, and waits until the worker is quiescent: until its quick handlers
+// have returned.
 package timeskip
 
 import (
@@ -20,6 +22,8 @@ const BusyWait = 10 * time.Second
 // Busy reports whether another goroutine of the process computes, or waits for a processor or a
 // mutex. A handler may then be slow only because the machine is loaded.
 func Busy() bool {
+	// The dump of all stacks names the state of each goroutine. Grow the buffer until the dump
+	// fits.
 	stacks := make([]byte, 1<<18)
 	n := runtime.Stack(stacks, true)
 	for n == len(stacks) {

@@ -18,28 +18,29 @@ type RefusalError struct{ Finding *api.Finding }
 
 func (r *RefusalError) Error() string { return r.Finding.Message }
 
-// checkCode checks the code of the map, and returns the warnings.
-func (m *Plan) checkCode(ctx context.Context) ([]*api.Finding, error) {
+// checkCode checks the code of the map, and returns the warnings. A finding is a warning, unless it
+// refuses all jobs (Refuses) or new ones (RefusesNew).
+func (p *Plan) checkCode(ctx context.Context) ([]*api.Finding, error) {
 	if taskopts.IsChecked(ctx) { // the caller has checked the code
 		return nil, nil
 	}
-	findings, err := m.findInCode(ctx)
+	findings, err := p.findInCode(ctx)
 	if err != nil {
 		return nil, err
 	}
 	var warnings []*api.Finding
-	for _, f := range findings {
+	for _, finding := range findings {
 		switch {
-		case f.RefusesNew && !m.continuesJob(ctx): // a continued job may keep such code
-			return nil, &RefusalError{f}
-		case !f.Refuses:
-			warnings = append(warnings, f)
-		case f.Code == warning.FoldTypes && m.continuesJob(ctx):
-			// A job of release 0.11 can have such a fold.
-		// A finding with UnlessDeclared refuses the code only if the fold's namespace cannot supply
-		// the missing declaration.
-		case !f.UnlessDeclared || m.foldNamespaceStaysEmpty(ctx):
-			return nil, &RefusalError{f}
+		case finding.RefusesNew && !p.continuesJob(ctx): // a continued job may keep such code
+			return nil, &RefusalError{finding}
+		case !finding.Refuses:
+			warnings = append(warnings, finding)
+		case finding.Code == warning.FoldTypes && p.continuesJob(ctx):
+			continue // a job of release 0.11 can have such a fold
+		case finding.UnlessDeclared && !p.foldNamespaceStaysEmpty(ctx):
+			continue // the fold's namespace may supply the missing declaration
+		default:
+			return nil, &RefusalError{finding}
 		}
 	}
 	return warnings, nil
@@ -47,53 +48,53 @@ func (m *Plan) checkCode(ctx context.Context) ([]*api.Finding, error) {
 
 // findInCode returns the findings about the program and the cell of the map. The farm checks the
 // cell, because a client links no compiler.
-func (m *Plan) findInCode(ctx context.Context) (findings []*api.Finding, err error) {
-	refusal, err := m.Program.CheckVariables(ctx, m.Spec.Call)
+func (p *Plan) findInCode(ctx context.Context) (findings []*api.Finding, err error) {
+	refusal, err := p.Program.CheckVariables(ctx, p.Spec.Call)
 	if refusal != nil {
 		findings = append(findings, refusal)
 	}
-	if err != nil || m.Spec.Source == "" {
+	if err != nil || p.Spec.Source == "" {
 		return findings, err
 	}
-	answer, err := m.askAboutCode(ctx)
+	answer, err := p.askAboutCode(ctx)
 	return append(findings, answer.GetFindings()...), err
 }
 
 // continuesJob reports whether the job of the map exists.
-func (m *Plan) continuesJob(ctx context.Context) bool {
-	_, err := m.farm.Job(ctx, m.ID)
+func (p *Plan) continuesJob(ctx context.Context) bool {
+	_, err := p.farm.Job(ctx, p.ID)
 	return err == nil
 }
 
 // askAboutCode returns the answer of the farm about the cell of the map.
-func (m *Plan) askAboutCode(ctx context.Context) (*api.Findings, error) {
-	if known := m.Findings.Code.Load(); known != nil {
+func (p *Plan) askAboutCode(ctx context.Context) (*api.Findings, error) {
+	if known := p.Findings.Code.Load(); known != nil {
 		return known, nil
 	}
-	s := m.Spec
-	q := &api.CheckCode{Source: s.Source, Engine: s.Engine, FoldCall: s.FoldCall}
-	if m.Kind.Has(kinds.Code) {
-		q.Call = s.Call
+	spec := p.Spec
+	q := &api.CheckCode{Source: spec.Source, Engine: spec.Engine, FoldCall: spec.FoldCall}
+	if p.Kind.Has(kinds.Code) {
+		q.Call = spec.Call
 	}
-	r, err := m.farm.Conn.Do(ctx, &api.Call{Op: &api.Call_CheckCode{CheckCode: q}}, true)
+	r, err := p.farm.Conn.Do(ctx, &api.Call{Op: &api.Call_CheckCode{CheckCode: q}}, conn.LongCall)
 	if err != nil {
 		return nil, fmt.Errorf("check the code: %w", err)
 	}
-	m.Findings.Code.Store(r.GetFindings())
+	p.Findings.Code.Store(r.GetFindings())
 	return r.GetFindings(), nil
 }
 
 // foldNamespaceStaysEmpty reports whether the namespace of the fold certainly has no declarations,
 // and no task that could add one.
-func (m *Plan) foldNamespaceStaysEmpty(ctx context.Context) bool {
-	name := m.Spec.FoldNamespace
+func (p *Plan) foldNamespaceStaysEmpty(ctx context.Context) bool {
+	name := p.Spec.FoldNamespace
 	for _, state := range []string{"queued", "running"} { // in the order in which a task passes them
-		r, err := m.farm.Conn.Do(ctx, &api.Call{Op: &api.Call_ListTasks{ListTasks: &api.ListTasks{Namespace: name, State: state, Limit: 1, Brief: true}}}, false)
+		r, err := p.farm.Conn.Do(ctx, &api.Call{Op: &api.Call_ListTasks{ListTasks: &api.ListTasks{Namespace: name, State: state, Limit: 1, Brief: true}}}, conn.ShortCall)
 		if err != nil || len(r.GetTasks().GetTasks()) > 0 || r.GetTasks().GetNext() != "" {
 			return false
 		}
 	}
-	r, err := m.farm.Conn.Do(ctx, &api.Call{Op: &api.Call_GetNamespace{GetNamespace: &api.GetNamespace{Name: name}}}, false)
+	r, err := p.farm.Conn.Do(ctx, &api.Call{Op: &api.Call_GetNamespace{GetNamespace: &api.GetNamespace{Name: name}}}, conn.ShortCall)
 	if err != nil {
 		return errors.Is(err, conn.ErrNotFound)
 	}

@@ -13,57 +13,58 @@ import (
 )
 
 // WithInputs checks the options, the code and all inputs of a map, and returns the warnings. It
-// leaves the files to Map.
+// does not look at files; the function Map checks those.
 func WithInputs(ctx context.Context, farm record.Farm, described *describe.Map) ([]*api.Finding, error) {
-	m := &Plan{Map: described, farm: farm}
-	if err := m.checkOptions(); err != nil {
+	plan := &Plan{Map: described, farm: farm}
+	if err := plan.checkOptions(); err != nil {
 		return nil, err
 	}
-	if err := m.checkRightToQueue(ctx); err != nil {
+	if err := plan.checkRightToQueue(ctx); err != nil {
 		return nil, err
 	}
-	if err := m.findEarlier(ctx); err != nil {
+	if err := plan.loadEarlierJobs(ctx); err != nil {
 		return nil, err
 	}
-	warnings, err := m.checkCode(ctx)
+	warnings, err := plan.checkCode(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if err := m.prepareFit(ctx); err != nil {
+	if err := plan.findSignature(ctx); err != nil {
 		return nil, err
 	}
-	if len(m.Command) > 0 {
-		t, err := shell.Template(m.Command, m.Shell, m.Bash)
+	if len(plan.Command) > 0 {
+		template, err := shell.Template(plan.Command, plan.Shell, plan.Bash)
 		if err != nil {
 			return nil, conn.Invalid(err)
 		}
-		m.setTemplate(ctx, t)
+		plan.setTemplate(ctx, template)
 	}
-	if err := m.checkStage(ctx); err != nil {
+	if err := plan.checkStage(ctx); err != nil {
 		return nil, err
 	}
-	inputs, stop := m.ReadInputs(ctx)
+	inputs, stop := plan.ReadInputs(ctx)
 	defer stop()
 	for position := uint64(0); ; position++ {
 		input, err := inputs.Next(ctx, nil)
-		if err == nil && input == nil {
-			return append(warnings, m.Findings.Warnings()...), nil
-		}
-		if err == nil {
-			err = m.checkInput(position, input)
-		}
 		if err != nil {
 			return nil, err
 		}
-		m.ForgetInputs(position, 1)
+		if input == nil { // the inputs have ended
+			return append(warnings, plan.Findings.Warnings()...), nil
+		}
+		if err := plan.checkInput(position, input); err != nil {
+			return nil, err
+		}
+		plan.ForgetInputs(position, 1)
 	}
 }
 
 // checkInput returns the error that the submission of an input would have.
-func (m *Plan) checkInput(position uint64, input json.RawMessage) error {
-	if m.Kind.Has(kinds.Batch) && len(input) <= MaxTaskBytes { // only the size of such an input can be wrong
+func (p *Plan) checkInput(position uint64, input json.RawMessage) error {
+	if p.Kind.Has(kinds.Batch) && len(input) <= MaxTaskBytes { // only the size of such an input can be wrong
 		return nil
 	}
-	_, err := m.Submission(position, []json.RawMessage{input}, false)
+	const waitForResult = false
+	_, err := p.Submission(position, []json.RawMessage{input}, waitForResult)
 	return err
 }

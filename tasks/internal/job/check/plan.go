@@ -56,137 +56,143 @@ type Plan struct {
 
 // Map checks a map that is about to start.
 func Map(ctx context.Context, farm record.Farm, described *describe.Map) (*Plan, error) {
-	m, err := Description(ctx, farm, described)
+	plan, err := Description(ctx, farm, described)
 	if err != nil {
 		return nil, err
 	}
-	if err := m.checkRightToQueue(ctx); err != nil {
+	if err := plan.checkRightToQueue(ctx); err != nil {
 		return nil, err
 	}
-	if _, err := m.checkCode(ctx); err != nil {
+	if _, err := plan.checkCode(ctx); err != nil {
 		return nil, err
 	}
-	if err := m.checkStage(ctx); err != nil {
+	if err := plan.checkStage(ctx); err != nil {
 		return nil, err
 	}
-	if err := m.checkSpace(ctx); err != nil {
+	if err := plan.checkSpace(ctx); err != nil {
 		return nil, err
 	}
-	return m, nil
+	return plan, nil
 }
 
 // Description is like Map for a map that is only compared with its job. So it neither refuses the
 // code nor asks for space.
 func Description(ctx context.Context, farm record.Farm, described *describe.Map) (*Plan, error) {
-	m := &Plan{Map: described, farm: farm, Source: described.Spec.Source}
-	if err := m.checkOptions(); err != nil {
+	plan := &Plan{Map: described, farm: farm, Source: described.Spec.Source}
+	if err := plan.checkOptions(); err != nil {
 		return nil, err
 	}
-	if err := m.findEarlier(ctx); err != nil {
+	if err := plan.loadEarlierJobs(ctx); err != nil {
 		return nil, err
 	}
-	if err := m.prepareFit(ctx); err != nil {
+	if err := plan.findSignature(ctx); err != nil {
 		return nil, err
 	}
-	if !m.Kind.Has(kinds.Bundles) { // a cell or handler: no bundles of files travel
-		return m, CellFiles(m.Spec.Files)
+	if !plan.Kind.Has(kinds.Bundles) { // a cell or handler: no bundles of files travel
+		return plan, CellFiles(plan.Spec.Files)
 	}
-	return m, m.load(ctx)
+	return plan, plan.loadLocalFiles(ctx)
 }
 
-// load reads what a program or command needs from this machine.
-func (m *Plan) load(ctx context.Context) error {
-	if _, err := kinds.GrantNeeds(m.Grants); err != nil {
+// loadLocalFiles reads what a program or command needs from this machine.
+func (p *Plan) loadLocalFiles(ctx context.Context) error {
+	if _, err := kinds.GrantNeeds(p.Grants); err != nil {
 		return conn.Invalid(err)
 	}
-	if _, err := payload.Environment(m.Env); err != nil {
+	if _, err := payload.Environment(p.Env); err != nil {
 		return err
 	}
-	if m.Here {
-		return m.loadHere(ctx)
+	if p.Here {
+		return p.loadHere(ctx)
 	}
-	err := m.Program.CheckCall(ctx, m.Spec.Call)
+	err := p.Program.CheckCall(ctx, p.Spec.Call)
 	if err != nil {
 		return err
 	}
-	if m.Program != nil && m.HasFold() && m.Source == "" {
-		if m.Source, err = m.Program.FoldSource(ctx, m.Spec.Call, m.Spec.FoldCall); err != nil {
+	if p.Program != nil && p.HasFold() && p.Source == "" {
+		if p.Source, err = p.Program.FoldSource(ctx, p.Spec.Call, p.Spec.FoldCall); err != nil {
 			return err
 		}
 	}
-	if err := m.followJob(ctx); err != nil {
+	if err := p.adoptFileSettings(ctx); err != nil {
 		return err
 	}
-	content := payload.Content{Program: m.Program, Shared: m.Shared, Files: m.Files, Grants: m.Grants, Attributes: m.Attributes, Store: m.Supplied}
-	if m.Program == nil {
-		t, err := m.parseTemplate(&content)
+	content := payload.Content{Program: p.Program, Shared: p.Shared, Files: p.Files, Grants: p.Grants, Attributes: p.Attributes, Store: p.Supplied}
+	if p.Program == nil {
+		template, err := p.parseTemplate(&content)
 		if err != nil {
 			return err
 		}
-		m.setTemplate(ctx, t)
+		p.setTemplate(ctx, template)
 	}
-	if m.Attachments, err = content.Attachments(ctx); err != nil || m.InputFiles == nil {
+	if p.Attachments, err = content.Attachments(ctx); err != nil {
 		return err
 	}
-	m.Listed, err = m.listFiles(ctx)
+	if p.InputFiles != nil {
+		p.Listed, err = p.listFiles(ctx)
+	}
 	return err
 }
 
-// loadHere is the end of load for a map with Here.
-func (m *Plan) loadHere(ctx context.Context) error {
-	t, err := shell.Template(m.Command, m.Shell, m.Bash)
+// loadHere is the part of loadLocalFiles for a map with Here, whose files stay where they are.
+func (p *Plan) loadHere(ctx context.Context) error {
+	template, err := shell.Template(p.Command, p.Shell, p.Bash)
 	if err != nil {
 		return conn.Invalid(err)
 	}
-	m.setTemplate(ctx, t)
+	p.setTemplate(ctx, template)
 	if err := argv.CheckEnv(here.Environment()); err != nil {
 		return conn.Invalid(err)
 	}
-	if m.Reuse {
-		err = m.checkDeclared()
+	if p.Reuse {
+		if err := p.checkSharedFilesExist(); err != nil {
+			return err
+		}
 	}
-	if err == nil && m.InputFiles != nil {
-		m.Listed, err = m.listFiles(ctx)
+	if p.InputFiles != nil {
+		p.Listed, err = p.listFiles(ctx)
 	}
 	return err
 }
 
 // parseTemplate returns the template of a map's command line. It adds the programs of the line to
 // content.
-func (m *Plan) parseTemplate(content *payload.Content) (*argv.Template, error) {
-	t, err := shell.Template(m.Command, m.Shell, m.Bash)
+func (p *Plan) parseTemplate(content *payload.Content) (*argv.Template, error) {
+	template, err := shell.Template(p.Command, p.Shell, p.Bash)
 	if err != nil {
 		return nil, conn.Invalid(err)
 	}
-	content.Command = t.Program()
-	if m.mayInherit(content.Command) { // an earlier job of the pipeline can supply the program
+	content.Command = template.Program()
+	if p.mayInherit(content.Command) { // an earlier job of the pipeline can supply the program
 		content.Command = ""
 	}
-	command := m.Command
-	if (m.Shell || m.Bash) && m.Supplied == nil {
+	command := p.Command
+	if (p.Shell || p.Bash) && p.Supplied == nil {
 		// Join the words into one script, and find the programs that must travel with it.
-		command = make([]string, 1)
-		content.Scripted, command[0] = payload.ScriptPrograms(m.Command)
+		var script string
+		content.Scripted, script = payload.ScriptPrograms(p.Command)
+		command = []string{script}
 	}
-	if t, err = shell.Template(payload.CommandLine(command, content.Command), m.Shell, m.Bash); err != nil {
+	// Parse the line again, with the paths that the programs have on the worker.
+	if template, err = shell.Template(payload.CommandLine(command, content.Command), p.Shell, p.Bash); err != nil {
 		return nil, conn.Invalid(err)
 	}
-	return t, nil
+	return template, nil
 }
 
-// JobSpec returns the description of the job for the farm. attached is m.Attachments, or a copy
+// JobSpec returns the description of the job for the farm. attached is p.Attachments, or a copy
 // with the program as an earlier release has built it.
-func (m *Plan) JobSpec(attached payload.Attachments) *api.JobSpec {
-	spec := proto.CloneOf(m.Spec)
-	spec.Source, spec.Attached, spec.FileAttributes = m.Source, attached.Message, m.Attributes
-	spec.Signature = m.storedSignature()
+func (p *Plan) JobSpec(attached payload.Attachments) *api.JobSpec {
+	spec := proto.CloneOf(p.Spec)
+	spec.Source, spec.Attached, spec.FileAttributes = p.Source, attached.Message, p.Attributes
+	spec.Signature = p.storedSignature()
 	// The function gets the results of earlier jobs, and workers cannot ask the executable for its
 	// types.
-	if m.Program != nil && spec.GetsProducts() && m.signature.Inputs != nil {
-		spec.InputType = m.signature.Inputs.Encode()
+	if p.Program != nil && spec.GetsProducts() && p.signature.Inputs != nil {
+		spec.InputType = p.signature.Inputs.Encode()
 	}
-	if m.HasFold() {
-		spec.FoldArgs = m.Args
+	if p.HasFold() {
+		spec.FoldArgs = p.Args
 	}
 	return spec
 }
@@ -195,32 +201,32 @@ func (m *Plan) JobSpec(attached payload.Attachments) *api.JobSpec {
 const MaxTaskBytes = 1<<20 - 8<<10
 
 // Submission returns the submission of some consecutive inputs, or the reason why the first of them
-// cannot be submitted.
-func (m *Plan) Submission(first uint64, inputs []json.RawMessage, wait bool) (msg *api.Submit, err error) {
+// cannot be submitted. With wait, the farm answers the submission with its result.
+func (p *Plan) Submission(first uint64, inputs []json.RawMessage, wait bool) (msg *api.Submit, err error) {
 	if len(inputs) == 1 && len(inputs[0]) > MaxTaskBytes {
 		return nil, fmt.Errorf("%w: input %d has %d bytes as JSON, the limit is %d", conn.ErrLimit, first, len(inputs[0]), MaxTaskBytes)
 	}
-	b := describe.Batch{First: first, Inputs: inputs, Wait: wait}
-	if m.Template != nil {
-		if b.Command, err = m.commandLine(inputs[0], first); err != nil {
+	batch := describe.Batch{First: first, Inputs: inputs, Wait: wait}
+	if p.Template != nil {
+		if batch.Command, err = p.commandLine(inputs[0], first); err != nil {
 			return nil, fmt.Errorf("input %d: %w", first, conn.Invalid(err))
 		}
 	}
-	msg, err = m.Task(b)
+	msg, err = p.Task(batch)
 	if errors.Is(err, conn.ErrLimit) {
 		return nil, fmt.Errorf("input %d: %w", first, err)
 	}
 	if err != nil {
 		return nil, err
 	}
-	if m.anyFitted.Load() && !setFitted(msg.Work, m.fittedBatch(first, inputs)) {
-		m.warn(warning.InputJSON, "an input is too large for farm to keep its original too, so stored results show it with the field names of %s", m.Spec.Call)
+	if p.anyFitted.Load() && !setFitted(msg.Work, p.fittedBatch(first, inputs)) {
+		p.warn(warning.InputJSON, "an input is too large for farm to keep its original too, so stored results show it with the field names of %s", p.Spec.Call)
 	}
-	// The job's spec says what happens to created files by default.
-	msg.Work.KeepFiles, msg.Leftovers = m.Spec.KeepFiles, api.Leftovers_LEFTOVERS_UNSTATED
-	msg.Work.Divisible = true // the farm may divide the batch into several tasks
+	msg.Work.KeepFiles = p.Spec.KeepFiles
+	msg.Leftovers = api.Leftovers_LEFTOVERS_UNSTATED // the job's spec says what happens to created files by default
+	msg.Work.Divisible = true                        // the farm may divide the batch into several tasks
 	// The client has chosen the size of the batch, not the user.
-	msg.Work.Automatic = m.Chunk == 0 && len(inputs) > 1
-	msg.Reuse = m.Reuse
+	msg.Work.Automatic = p.Chunk == 0 && len(inputs) > 1
+	msg.Reuse = p.Reuse
 	return msg, nil
 }

@@ -25,47 +25,48 @@ const MaxEarlierJobs = 16
 // earlierJobs has the jobs that a stage of a pipeline names, as they were at its check.
 type earlierJobs struct {
 	from, fromAll, after []record.Job
-	cuts                 map[uint64]bool // positions at which an unfinished task of an earlier job begins or ends
+	taskBounds           map[uint64]bool // positions at which an unfinished task of an earlier job begins or ends
 }
 
-// findEarlier reads the earlier jobs of a stage, and gives it its inputs if it has none of its own.
-func (m *Plan) findEarlier(ctx context.Context) (err error) {
-	s := m.Spec
-	switch n := len(s.From) + len(s.FromAll) + len(s.After); {
-	case n == 0 && m.Inputs == nil:
+// loadEarlierJobs reads the earlier jobs of a stage, and gives it its inputs if it has none of its
+// own.
+func (p *Plan) loadEarlierJobs(ctx context.Context) (err error) {
+	spec := p.Spec
+	switch n := len(spec.From) + len(spec.FromAll) + len(spec.After); {
+	case n == 0 && p.Inputs == nil:
 		return fmt.Errorf("%w: the map has neither inputs nor earlier jobs", conn.ErrInvalid)
 	case n == 0:
 		return nil
 	case n > MaxEarlierJobs:
 		return fmt.Errorf("%w: it names %d earlier jobs, the limit is %d; let a further stage wait for some of them", conn.ErrLimit, n, MaxEarlierJobs)
-	case len(s.From) > 0 && m.Inputs != nil:
-		return fmt.Errorf("%w: a map with From has the inputs of job %s, so pass nil as its inputs", conn.ErrInvalid, s.From[0])
-	case len(s.FromAll) > 0 && m.Inputs != nil && len(m.Command) == 0:
+	case len(spec.From) > 0 && p.Inputs != nil:
+		return fmt.Errorf("%w: a map with From has the inputs of job %s, so pass nil as its inputs", conn.ErrInvalid, spec.From[0])
+	case len(spec.FromAll) > 0 && p.Inputs != nil && len(p.Command) == 0:
 		return fmt.Errorf("%w: a function or handler gets the results of job %s in place of an input, so it can have no inputs of its own; "+
-			"take them from an earlier job too", conn.ErrInvalid, s.FromAll[0])
+			"take them from an earlier job too", conn.ErrInvalid, spec.FromAll[0])
 	}
-	if err := m.farm.CheckPipelines(ctx); err != nil {
+	if err := p.farm.CheckPipelines(ctx); err != nil {
 		return err
 	}
-	e := &m.earlier
-	if e.from, err = m.readJobs(ctx, s.From); err != nil {
+	earlier := &p.earlier
+	if earlier.from, err = p.readJobs(ctx, spec.From); err != nil {
 		return err
 	}
-	if e.fromAll, err = m.readJobs(ctx, s.FromAll); err != nil {
+	if earlier.fromAll, err = p.readJobs(ctx, spec.FromAll); err != nil {
 		return err
 	}
-	if e.after, err = m.readJobs(ctx, s.After); err != nil {
+	if earlier.after, err = p.readJobs(ctx, spec.After); err != nil {
 		return err
 	}
 	// Change only a copy: the caller's description must stay as it is.
-	own := *m.Map
-	m.Map = &own
-	m.GetsFiles = m.Kind.Has(kinds.Bundles) && slices.ContainsFunc(e.from, mayCreateFiles)
+	copied := *p.Map
+	p.Map = &copied
+	p.GetsFiles = p.Kind.Has(kinds.Bundles) && slices.ContainsFunc(earlier.from, mayCreateFiles)
 	switch {
-	case len(e.from) > 0:
-		m.Inputs = m.inputsOf(ctx, e.from[0], nil)
-	case m.Inputs == nil:
-		m.Inputs = oneRun
+	case len(earlier.from) > 0:
+		p.Inputs = p.inputsOf(ctx, earlier.from[0], nil)
+	case p.Inputs == nil:
+		p.Inputs = singleNullInput
 	}
 	return nil
 }
@@ -78,8 +79,9 @@ func mayCreateFiles(job record.Job) bool {
 
 // mayInherit reports whether a stage may get a program from an earlier job: this machine lacks the
 // file, and an earlier job can have built it.
-func (m *Plan) mayInherit(program string) bool {
-	if m.Supplied != nil || !filepath.IsLocal(program) || !slices.ContainsFunc(slices.Concat(m.earlier.from, m.earlier.fromAll), mayCreateFiles) {
+func (p *Plan) mayInherit(program string) bool {
+	earlierMayBuild := slices.ContainsFunc(slices.Concat(p.earlier.from, p.earlier.fromAll), mayCreateFiles)
+	if p.Supplied != nil || !filepath.IsLocal(program) || !earlierMayBuild {
 		return false
 	}
 	_, err := os.Lstat(program)
@@ -87,15 +89,15 @@ func (m *Plan) mayInherit(program string) bool {
 }
 
 // readJobs returns earlier jobs. Each must have all its inputs.
-func (m *Plan) readJobs(ctx context.Context, ids []string) (jobs []record.Job, err error) {
+func (p *Plan) readJobs(ctx context.Context, ids []string) (jobs []record.Job, err error) {
 	for _, id := range ids {
-		if id == m.ID {
+		if id == p.ID {
 			return nil, fmt.Errorf("%w: job %s cannot follow itself; give each stage an ID of its own", conn.ErrInvalid, id)
 		}
-		job, err := m.farm.Job(ctx, id)
+		job, err := p.farm.Job(ctx, id)
 		switch {
 		case errors.Is(err, conn.ErrNotFound):
-			return nil, m.explainMissing(ctx, id)
+			return nil, p.explainMissing(ctx, id)
 		case err != nil:
 			return nil, err
 		case job.Incomplete != "":
@@ -108,8 +110,8 @@ func (m *Plan) readJobs(ctx context.Context, ids []string) (jobs []record.Job, e
 
 // CheckEarlierJobsOf returns ErrConflict if the stage continues a job that has followed other jobs
 // with the same IDs. That happens after the removal or the expiry of an earlier job.
-func (m *Plan) CheckEarlierJobsOf(stage record.Job) error {
-	for _, job := range slices.Concat(m.earlier.from, m.earlier.fromAll, m.earlier.after) {
+func (p *Plan) CheckEarlierJobsOf(stage record.Job) error {
+	for _, job := range slices.Concat(p.earlier.from, p.earlier.fromAll, p.earlier.after) {
 		if job.Created > stage.Created {
 			return fmt.Errorf(`%w: job %s has its results from a former job with the ID %s; use another ID for this stage, or first "farm job remove %[2]s"`,
 				conn.ErrConflict, stage.Id, job.Id)
@@ -119,51 +121,54 @@ func (m *Plan) CheckEarlierJobsOf(stage record.Job) error {
 }
 
 // explainMissing returns the error for an ID that no job has.
-func (m *Plan) explainMissing(ctx context.Context, id string) error {
-	t, err := m.farm.TaskWithOptions(ctx, id)
+func (p *Plan) explainMissing(ctx context.Context, id string) error {
+	task, err := p.farm.TaskWithOptions(ctx, id)
 	switch {
 	case err != nil:
 		return fmt.Errorf(`%w: there is no earlier job %.200q; "farm job list" shows the jobs`, conn.ErrNotFound, id)
-	case t.Job != "":
-		return fmt.Errorf("%w: %s is a task, but a stage follows whole jobs; name its job %s", conn.ErrInvalid, id, t.Job)
+	case task.Job != "":
+		return fmt.Errorf("%w: %s is a task, but a stage follows whole jobs; name its job %s", conn.ErrInvalid, id, task.Job)
 	}
 	return fmt.Errorf(`%w: %s is a task, but a stage follows jobs; start that work with "farm run" or "farm map", `+
 		`or wait for it first with "farm task wait %[2]s"`, conn.ErrInvalid, id)
 }
 
 // checkStage refuses a stage that cannot get what its earlier jobs produce.
-func (m *Plan) checkStage(ctx context.Context) error {
-	for _, job := range slices.Concat(m.earlier.from, m.earlier.fromAll) {
-		if err := m.checkFilesOf(job); err != nil {
+func (p *Plan) checkStage(ctx context.Context) error {
+	for _, job := range slices.Concat(p.earlier.from, p.earlier.fromAll) {
+		if err := p.checkFilesOf(job); err != nil {
 			return conn.Invalid(err)
 		}
 	}
-	for _, job := range m.earlier.fromAll {
+	for _, job := range p.earlier.fromAll {
 		if job.Spawned > 0 { // the number of tasks that other tasks have submitted into the job
 			return fmt.Errorf("%w: other tasks have joined job %s, and a stage would lack their results; let that job's function return all results itself",
 				conn.ErrInvalid, job.Id)
 		}
 	}
-	if err := m.checkTypes(); err != nil {
+	if err := p.checkTypes(); err != nil {
 		return conn.Invalid(err)
 	}
-	return m.checkEarlierInputs(ctx)
+	return p.checkEarlierInputs(ctx)
 }
 
 // checkFilesOf returns an error if the stage would lack the files that an earlier job creates.
-func (m *Plan) checkFilesOf(job record.Job) error {
+func (p *Plan) checkFilesOf(job record.Job) error {
 	spec := job.GetSpec() // nil for cells
-	if !m.Kind.Has(kinds.Bundles) || !kinds.Of(spec.GetKind(), spec.GetHandler()).Has(kinds.KeptFiles) {
+	canCreateFiles := kinds.Of(spec.GetKind(), spec.GetHandler()).Has(kinds.KeptFiles)
+	if !p.Kind.Has(kinds.Bundles) || !canCreateFiles {
 		return nil
 	}
 	isHere := spec.Here != nil
 	// A finished job that has discarded no files is harmless.
-	mayDiscard := job.Finished == 0 || job.DiscardedFiles > 0 || job.MoreDiscarded
+	isUnfinished := job.Finished == 0
+	mayDiscard := isUnfinished || job.DiscardedFiles > 0 || job.MoreDiscarded
 	switch {
-	case m.Here && spec.KeepsFiles():
+	case p.Here && spec.KeepsFiles():
 		return fmt.Errorf("job %s keeps its files in the farm, where a stage with --here does not find them; give --here to both jobs or to neither. "+
 			"If the stage needs only the output, start the earlier job with --keep-files=false", job.Id)
-	case m.Here: // the earlier job keeps no files in the farm
+	case p.Here: // the earlier job keeps no files in the farm
+		return nil
 	case isHere:
 		return fmt.Errorf("job %s runs with --here, so its files stay in %s, where a stage in private folders does not find them; "+
 			"give --here to both jobs or to neither", job.Id, spec.Here.GetFolder().GetPath())
@@ -176,37 +181,38 @@ func (m *Plan) checkFilesOf(job record.Job) error {
 // resultsOf returns the type of a job's results, which is nil for commands and handlers. exact
 // reports whether the job also stores them in farm's own encoding, as cells always do, and programs
 // for a fold.
-func resultsOf(job record.Job) (t *records.Type, exact bool) {
-	t, _ = records.DecodeType(job.Signature.GetResults())
-	return t, job.Spec == nil || job.Spec.FoldCall != "" // the jobs of cells have no Spec
+func resultsOf(job record.Job) (resultType *records.Type, exact bool) {
+	resultType, _ = records.DecodeType(job.Signature.GetResults())
+	return resultType, job.Spec == nil || job.Spec.FoldCall != "" // the jobs of cells have no Spec
 }
 
 // checkTypes returns an error if the results of the earlier jobs do not fit the parameters of the
 // function. Workers check each value too, which covers the types that are not known here.
-func (m *Plan) checkTypes() error {
-	jobs, inputs := slices.Concat(m.earlier.from, m.earlier.fromAll), m.signature.Inputs
+func (p *Plan) checkTypes() error {
+	jobs := slices.Concat(p.earlier.from, p.earlier.fromAll)
+	inputs := p.signature.Inputs // the type of the parameters; nil if it is not known
 	switch {
 	case len(jobs) == 0:
 		return nil
-	case m.Program != nil && (inputs == nil || inputs.Encode() == nil):
-		return fmt.Errorf("farm does not know the parameters of %s, which it needs for a stage: get the Program from Client.Build", m.Spec.Call)
+	case p.Program != nil && (inputs == nil || inputs.Encode() == nil):
+		return fmt.Errorf("farm does not know the parameters of %s, which it needs for a stage: get the Program from Client.Build", p.Spec.Call)
 	case inputs == nil || inputs.TakesNothing():
 		return nil
 	}
 	parameters, err := inputs.Arguments(len(jobs))
 	if err != nil {
 		return fmt.Errorf("%s cannot be this stage: %w. Give it a parameter for each job that it follows item by item, and then a slice for each "+
-			"job whose results it takes together", m.Spec.Call, err)
+			"job whose results it takes together", p.Spec.Call, err)
 	}
 	for i, job := range jobs {
 		switch results, exact := resultsOf(job); {
-		case i >= len(m.earlier.from): // a job of FromAll: the parameter gets all its results
+		case i >= len(p.earlier.from): // a job of FromAll: the parameter gets all its results
 			err = records.CheckAllFit(results, parameters[i], exact)
 		case results != nil:
 			err = records.CheckFit(results, parameters[i], exact)
 		}
 		if err != nil {
-			return fmt.Errorf("the results of job %s do not fit %s: %w", job.Id, m.Spec.Call, err)
+			return fmt.Errorf("the results of job %s do not fit %s: %w", job.Id, p.Spec.Call, err)
 		}
 	}
 	return nil
@@ -217,8 +223,8 @@ func (m *Plan) checkTypes() error {
 const maxStoredType = 32 << 10
 
 // storedSignature returns what later stages need to know about the function, or nil.
-func (m *Plan) storedSignature() *api.JobSignature {
-	inputs, results := m.signature.Inputs, m.signature.Results
+func (p *Plan) storedSignature() *api.JobSignature {
+	inputs, results := p.signature.Inputs, p.signature.Results
 	if inputs == nil || results == nil {
 		return nil
 	}
@@ -227,7 +233,7 @@ func (m *Plan) storedSignature() *api.JobSignature {
 		stored.Results = encoded
 	}
 	// The function has several parameters, and they get the inputs.
-	if inputs.Tuple && !m.Spec.GetsProducts() {
+	if inputs.Tuple && !p.Spec.GetsProducts() {
 		stored.Parameters = inputs.Names()
 	}
 	return stored

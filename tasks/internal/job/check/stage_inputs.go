@@ -24,23 +24,23 @@ const maxKeptInputs = 16 << 20
 // bytesPerInput is the memory that a kept input takes besides its text.
 const bytesPerInput = 32
 
-// oneRun yields the single input null. It serves a stage that has no inputs.
-func oneRun(yield func(json.RawMessage, error) bool) { yield(json.RawMessage("null"), nil) }
+// singleNullInput yields the single input null. It serves a stage that has no inputs.
+func singleNullInput(yield func(json.RawMessage, error) bool) { yield(json.RawMessage("null"), nil) }
 
 // inputsOf yields the inputs of an earlier job. An input that is a list of arguments gets the names
-// of that job's parameters, because the stage has another function. If cuts is not nil, it receives
-// the positions at which the unfinished tasks of that job begin and end.
-func (m *Plan) inputsOf(ctx context.Context, job record.Job, cuts map[uint64]bool) iter.Seq2[json.RawMessage, error] {
+// of that job's parameters, because the stage has another function. If taskBounds is not nil, it
+// receives the positions at which the unfinished tasks of that job begin and end.
+func (p *Plan) inputsOf(ctx context.Context, job record.Job, taskBounds map[uint64]bool) iter.Seq2[json.RawMessage, error] {
 	return func(yield func(json.RawMessage, error) bool) {
-		for t, err := range m.farm.InputTasks(ctx, job) {
+		for task, err := range p.farm.InputTasks(ctx, job) {
 			if err != nil {
 				yield(nil, err)
 				return
 			}
-			if cuts != nil && !record.HasEnded(t) {
-				cuts[t.First], cuts[t.First+uint64(len(t.Inputs))] = true, true
+			if taskBounds != nil && !record.HasEnded(task) {
+				taskBounds[task.First], taskBounds[task.First+uint64(len(task.Inputs))] = true, true
 			}
-			for _, input := range t.Inputs {
+			for _, input := range task.Inputs {
 				if !yield(records.NameArguments(input, job.Signature.GetParameters()), nil) {
 					return
 				}
@@ -50,31 +50,34 @@ func (m *Plan) inputsOf(ctx context.Context, job record.Job, cuts map[uint64]boo
 }
 
 // checkEarlierInputs returns an error if the jobs in From have different inputs, or if an input has
-// no command line.
-func (m *Plan) checkEarlierInputs(ctx context.Context) error {
-	jobs := m.earlier.from
+// no command line. On the way, it collects the bounds for WaitsApart, and keeps the inputs in
+// memory if they are few enough.
+func (p *Plan) checkEarlierInputs(ctx context.Context) error {
+	jobs := p.earlier.from
 	if len(jobs) == 0 {
 		return nil
 	}
-	if m.Kind.Has(kinds.Batch) && !m.SingleInputs() {
-		m.earlier.cuts = map[uint64]bool{}
+	if p.Kind.Has(kinds.Batch) && !p.SingleInputs() {
+		p.earlier.taskBounds = map[uint64]bool{}
 	}
-	others := make([]func() (json.RawMessage, error, bool), len(jobs)-1)
+	// Read the inputs of all jobs side by side, and compare them with those of the first job.
+	nextOfOthers := make([]func() (json.RawMessage, error, bool), len(jobs)-1)
 	for i, job := range jobs[1:] {
 		if job.Inputs != jobs[0].Inputs {
 			return fmt.Errorf("%w: job %s has %d inputs and job %s has %d; %s", conn.ErrInvalid, jobs[0].Id, jobs[0].Inputs, job.Id, job.Inputs, joinAdvice)
 		}
-		next, stop := iter.Pull2(m.inputsOf(ctx, job, m.earlier.cuts))
+		next, stop := iter.Pull2(p.inputsOf(ctx, job, p.earlier.taskBounds))
 		defer stop()
-		others[i] = next
+		nextOfOthers[i] = next
 	}
 	var kept []json.RawMessage
-	position, size := uint64(0), 0
-	for input, err := range m.inputsOf(ctx, jobs[0], m.earlier.cuts) {
+	var position uint64
+	var size int // memory that the inputs so far would take
+	for input, err := range p.inputsOf(ctx, jobs[0], p.earlier.taskBounds) {
 		if err != nil {
 			return err
 		}
-		for i, next := range others {
+		for i, next := range nextOfOthers {
 			other, err, _ := next() // the jobs have the same number of inputs
 			if err != nil {
 				return err
@@ -83,18 +86,19 @@ func (m *Plan) checkEarlierInputs(ctx context.Context) error {
 				return fmt.Errorf("%w: input %d is %.100s in job %s, but %.100s in job %s; %s", conn.ErrInvalid, position, input, jobs[0].Id, other, jobs[i+1].Id, joinAdvice)
 			}
 		}
-		if m.Template != nil {
-			if _, err := m.commandLine(input, position); err != nil {
+		if p.Template != nil {
+			if _, err := p.commandLine(input, position); err != nil {
 				return fmt.Errorf("input %d of job %s: %w", position, jobs[0].Id, conn.Invalid(err))
 			}
 		}
-		position, size = position+1, size+len(input)+bytesPerInput
+		position++
+		size += len(input) + bytesPerInput
 		if size <= maxKeptInputs {
 			kept = append(kept, slices.Clone(input))
 		}
 	}
 	if size <= maxKeptInputs {
-		m.Inputs = (&InputFiles{Inputs: kept}).All
+		p.Inputs = (&InputFiles{Inputs: kept}).All
 	}
 	return nil
 }
@@ -103,11 +107,11 @@ const joinAdvice = "a join needs the same inputs in the same order, so start bot
 
 // WaitsApart reports whether the input at a position waits for another earlier task than the input
 // before it. In one batch, the quicker input would wait for the slower one.
-func (m *Plan) WaitsApart(position uint64) bool { return m.earlier.cuts[position] }
+func (p *Plan) WaitsApart(position uint64) bool { return p.earlier.taskBounds[position] }
 
 // Inputs returns the inputs of a map. Those of a stage can come from the farm.
 func Inputs(ctx context.Context, farm record.Farm, described *describe.Map) (iter.Seq2[json.RawMessage, error], error) {
-	m := &Plan{Map: described, farm: farm}
-	err := m.findEarlier(ctx)
-	return m.Inputs, err
+	plan := &Plan{Map: described, farm: farm}
+	err := plan.loadEarlierJobs(ctx)
+	return plan.Inputs, err
 }

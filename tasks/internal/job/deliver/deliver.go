@@ -25,7 +25,7 @@ import (
 //   - A consumer that stops at a failed input has got no files of later inputs.
 type Delivery struct {
 	farm record.Farm
-	dir  destination // nil if nobody wants the files, and after Close
+	dest destination // nil if nobody wants the files, and after Close
 }
 
 // Options say where the created files go. Without either field they stay in the farm.
@@ -62,30 +62,30 @@ type Conflict struct {
 // ErrFileConflict means that a delivery has had conflicts. Package tasks exports it.
 var ErrFileConflict = fmt.Errorf("%w: different files have the same name", conn.ErrConflict)
 
-// Open prepares a delivery. keeps tells whether the tasks keep their created files. Open fails if
-// they keep none, but the options ask for files. The caller must close the delivery.
-func Open(ctx context.Context, farm record.Farm, o Options, keeps bool) (*Delivery, error) {
+// Open prepares a delivery. keepsFiles tells whether the tasks keep their created files. Open fails
+// if they keep none, but the options ask for files. The caller must close the delivery.
+func Open(ctx context.Context, farm record.Farm, options Options, keepsFiles bool) (*Delivery, error) {
 	switch {
-	case !o.WantsFiles():
+	case !options.WantsFiles():
 		return &Delivery{farm: farm}, nil
-	case !keeps:
-		return nil, fmt.Errorf("%w: there are no files for %s, because the work does not keep them: start it with --out-dir or KeepFiles", conn.ErrInvalid, cmp.Or(o.OutDir, "the results"))
-	case o.OutDir == "":
-		return &Delivery{farm, bundle.NewStream(o.EachFile)}, nil
-	case o.EachFile != nil:
+	case !keepsFiles:
+		return nil, fmt.Errorf("%w: there are no files for %s, because the work does not keep them: start it with --out-dir or KeepFiles", conn.ErrInvalid, cmp.Or(options.OutDir, "the results"))
+	case options.OutDir == "":
+		return &Delivery{farm: farm, dest: bundle.NewStream(options.EachFile)}, nil
+	case options.EachFile != nil:
 		return nil, fmt.Errorf("%w: use either OutDir or EachFile", conn.ErrInvalid)
 	}
-	dir, err := openOutDir(ctx, farm, o.OutDir)
+	dir, err := openOutDir(ctx, farm, options.OutDir)
 	if err != nil {
 		return nil, err
 	}
-	return &Delivery{farm, dir}, nil
+	return &Delivery{farm: farm, dest: dir}, nil
 }
 
-// Run passes all results of a source to yield. more is false if the consumer has ended that. The
+// Run passes all results of a source to yield. more is false if yield has returned false. The
 // source is no longer in use when Run returns.
 func (d *Delivery) Run(ctx context.Context, source Source, yield Yield) (more bool, err error) {
-	if d.dir != nil {
+	if d.dest != nil {
 		more, err = d.runWithFiles(ctx, source, yield)
 		if !more { // the consumer has stopped, so a later error does not concern it
 			return false, nil
@@ -93,11 +93,11 @@ func (d *Delivery) Run(ctx context.Context, source Source, yield Yield) (more bo
 		return true, err
 	}
 	for {
-		x, err := source.Next(ctx)
-		if x == nil {
+		result, err := source.Next(ctx)
+		if result == nil {
 			return true, err
 		}
-		if !yield(x, Files{}) {
+		if !yield(result, Files{}) {
 			return false, nil
 		}
 	}
@@ -105,28 +105,29 @@ func (d *Delivery) Run(ctx context.Context, source Source, yield Yield) (more bo
 
 // Close closes the destination of the files. Further calls do nothing.
 func (d *Delivery) Close() error {
-	dir := d.dir
+	dir := d.dest
 	if dir == nil {
 		return nil
 	}
-	d.dir = nil
+	d.dest = nil
 	return dir.Close()
 }
 
-// FilesOfTask writes the files of one finished task into a folder. keeps is as for Open.
-func FilesOfTask(ctx context.Context, farm record.Farm, t *api.Task, dir string, keeps bool) error {
-	d, err := Open(ctx, farm, Options{OutDir: dir}, keeps)
+// FilesOfTask writes the files of one finished task into a folder. keepsFiles is as for Open.
+func FilesOfTask(ctx context.Context, farm record.Farm, t *api.Task, dir string, keepsFiles bool) error {
+	d, err := Open(ctx, farm, Options{OutDir: dir}, keepsFiles)
 	if err != nil {
 		return err
 	}
-	_, err = d.runWithFiles(ctx, &single{new(read.OfTask(t))}, func(*read.Result, Files) bool { return true })
+	source := &singleResult{result: new(read.OfTask(t))}
+	_, err = d.runWithFiles(ctx, source, func(*read.Result, Files) bool { return true })
 	return err
 }
 
-// single is the source of one result.
-type single struct{ left *read.Result }
+// singleResult is the source of one result.
+type singleResult struct{ result *read.Result }
 
-func (s *single) Next(context.Context) (x *read.Result, err error) {
-	x, s.left = s.left, nil
-	return x, nil
+func (s *singleResult) Next(context.Context) (result *read.Result, err error) {
+	result, s.result = s.result, nil
+	return result, nil
 }

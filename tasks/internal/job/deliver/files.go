@@ -21,11 +21,11 @@ import (
 
 // Limits of the results whose files are on their way into a folder.
 const (
-	// At most savedResults results wait for their files. One download has the files of as many
-	// results, or of fewer if they reach savedBytes.
-	savedResults, savedBytes = 512, 64 << 20
-	// waitingValues is the size in bytes of the values of all these results, unless one has more.
-	waitingValues = 32 << 20
+	// At most maxUnsavedResults results wait for their files. One download has the files of as many
+	// results, or of fewer if they reach maxDownloadBytes.
+	maxUnsavedResults, maxDownloadBytes = 512, 64 << 20
+	// maxUnsavedBytes is the size in bytes of the values of all these results, unless one has more.
+	maxUnsavedBytes = 32 << 20
 	// saveInterval is the time between two downloads while results keep arriving. The files of one
 	// download share their request and their wait for the disk.
 	saveInterval = 50 * time.Millisecond
@@ -41,14 +41,17 @@ type destination interface {
 // runWithFiles passes the results of a source to yield, each after its files. Another goroutine
 // reads ahead.
 func (d *Delivery) runWithFiles(ctx context.Context, source Source, yield Yield) (more bool, err error) {
-	s := &saver{farm: d.farm, dir: d.dir, ends: make(chan read.Result, savedResults), credit: semaphore.NewWeighted(waitingValues), complete: make(chan struct{})}
+	s := &saver{
+		farm: d.farm, dest: d.dest, credit: semaphore.NewWeighted(maxUnsavedBytes),
+		unsaved: make(chan read.Result, maxUnsavedResults), sourceDone: make(chan struct{}),
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	sourceEnded := make(chan error, 1)
 	go func() {
-		sourceEnded <- s.takeAll(ctx, source)
-		close(s.ends)
-		close(s.complete)
+		sourceEnded <- s.readAhead(ctx, source)
+		close(s.unsaved)
+		close(s.sourceDone)
 	}()
 	more, err = s.run(ctx, yield)
 	if ctx.Err() != nil && err == nil {
@@ -62,37 +65,39 @@ func (d *Delivery) runWithFiles(ctx context.Context, source Source, yield Yield)
 	return more, err
 }
 
-// saver writes the files of results into a folder, while further results arrive.
+// saver writes the files of results into a folder, while further results arrive. readAhead fills
+// the channel unsaved, and run empties it in batches. Each batch is downloaded, written and flushed
+// before the consumer gets its results.
 type saver struct {
-	farm   record.Farm
-	dir    destination
-	ends   chan read.Result    // results whose files are not saved yet
-	credit *semaphore.Weighted // bytes that further results may take, of waitingValues
+	farm    record.Farm
+	dest    destination
+	unsaved chan read.Result    // results whose files are not saved yet
+	credit  *semaphore.Weighted // bytes that further results may take, of maxUnsavedBytes
 
-	complete     chan struct{} // closed after the last result
-	nextDownload time.Time
+	sourceDone   chan struct{} // closed after the last result
+	nextDownload time.Time     // until then, a batch waits for further results
 
 	conflicts     int
 	firstConflict string // its path
 }
 
 // weight returns the credit that a result takes while it waits.
-func weight(x *read.Result) int64 {
-	return int64(min(len(x.Value)+len(x.Input)+len(x.Stderr), waitingValues))
+func weight(result *read.Result) int64 {
+	return int64(min(len(result.Value)+len(result.Input)+len(result.Stderr), maxUnsavedBytes))
 }
 
-// takeAll reads all results of a source, as far ahead as there is credit.
-func (s *saver) takeAll(ctx context.Context, source Source) error {
+// readAhead reads all results of a source, as far ahead as there is credit.
+func (s *saver) readAhead(ctx context.Context, source Source) error {
 	for {
-		x, err := source.Next(ctx)
-		if x == nil {
+		result, err := source.Next(ctx)
+		if result == nil {
 			return err
 		}
-		if s.credit.Acquire(ctx, weight(x)) != nil {
+		if s.credit.Acquire(ctx, weight(result)) != nil {
 			return conn.ContextError(ctx)
 		}
 		select {
-		case s.ends <- *x:
+		case s.unsaved <- *result:
 		case <-ctx.Done():
 			return conn.ContextError(ctx)
 		}
@@ -101,26 +106,26 @@ func (s *saver) takeAll(ctx context.Context, source Source) error {
 
 // run saves and yields all results. It returns false for more if the consumer wants no more.
 func (s *saver) run(ctx context.Context, yield Yield) (more bool, err error) {
-	for first := range s.ends {
-		batch := s.gather(first)
-		n, err := s.save(ctx, batch)
+	for first := range s.unsaved {
+		batch := s.nextBatch(first)
+		saved, err := s.save(ctx, batch) // the results before an error still reach the consumer
 		conflicts, flushErr := s.flush()
 		if flushErr != nil {
 			return true, flushErr
 		}
-		for i := range batch[:n] {
-			x := &batch[i]
+		for i := range batch[:saved] {
+			result := &batch[i]
 			var files Files
-			if x.Created != nil && x.State != record.Succeeded {
-				files.FailedFolder = bundle.FailedFolder + "/" + originOf(x).Folder
+			if result.Created != nil && result.State != record.Succeeded {
+				files.FailedFolder = bundle.FailedFolder + "/" + originOf(result).Folder
 			}
 			if len(conflicts) > 0 {
-				files.Conflicts = conflicts[originOf(x)]
+				files.Conflicts = conflicts[originOf(result)]
 			}
-			if !yield(x, files) {
+			if !yield(result, files) {
 				return false, nil
 			}
-			s.credit.Release(weight(x))
+			s.credit.Release(weight(result))
 		}
 		if err != nil {
 			return true, err
@@ -129,23 +134,26 @@ func (s *saver) run(ctx context.Context, yield Yield) (more bool, err error) {
 	return true, nil
 }
 
-// gather returns the results whose files share a download with those of first. If the previous
-// download left no result behind, gather waits for further ones until saveInterval has passed since
-// its start.
-func (s *saver) gather(first read.Result) []read.Result {
+// nextBatch returns the results whose files share a download with those of first. If the previous
+// download left no result behind, nextBatch waits for further ones until saveInterval has passed
+// since its start.
+func (s *saver) nextBatch(first read.Result) []read.Result {
 	if wait := time.Until(s.nextDownload); wait > 0 && first.Created != nil && first.Error == nil {
 		select {
 		case <-time.After(wait):
-		case <-s.complete:
+		case <-s.sourceDone:
 		}
 	}
 	batch := []read.Result{first}
 	// A failure ends the batch, so a consumer that stops there gets no files of later inputs.
-	for x, bytes := first, first.Created.GetSize(); x.Error == nil && len(s.ends) > 0 && len(batch) < savedResults && bytes < savedBytes; {
-		x = <-s.ends
-		batch, bytes = append(batch, x), bytes+x.Created.GetSize()
+	last := first
+	bytes := first.Created.GetSize()
+	for last.Error == nil && len(s.unsaved) > 0 && len(batch) < maxUnsavedResults && bytes < maxDownloadBytes {
+		last = <-s.unsaved
+		batch = append(batch, last)
+		bytes += last.Created.GetSize()
 	}
-	if len(s.ends) == 0 && len(batch) < savedResults {
+	if len(s.unsaved) == 0 && len(batch) < maxUnsavedResults {
 		s.nextDownload = time.Now().Add(saveInterval)
 	}
 	return batch
@@ -155,41 +163,41 @@ func (s *saver) gather(first read.Result) []read.Result {
 // first error.
 func (s *saver) save(ctx context.Context, batch []read.Result) (int, error) {
 	var manifests []*api.Manifest
-	for _, x := range batch {
-		if x.Created != nil {
-			manifests = append(manifests, x.Created)
+	for _, result := range batch {
+		if result.Created != nil {
+			manifests = append(manifests, result.Created)
 		}
 	}
 	r := transfer.NewReader(ctx, s.farm.Conn.GetChunks, manifests...)
 	defer r.Close()
-	for n, x := range batch {
-		if x.Created == nil {
+	for i, result := range batch {
+		if result.Created == nil {
 			continue
 		}
-		origin := originOf(&x)
+		origin := originOf(&result)
 		switch err := s.saveNext(r, origin); {
 		case errors.Is(err, chunk.ErrMismatch):
-			return n, fmt.Errorf("%w: farm no longer keeps the files of %s", conn.ErrNotFound, origin.Text)
+			return i, fmt.Errorf("%w: farm no longer keeps the files of %s", conn.ErrNotFound, origin.Text)
 		case err != nil:
-			return n, fmt.Errorf("files of %s: %w", origin.Text, err)
+			return i, fmt.Errorf("files of %s: %w", origin.Text, err)
 		}
 	}
 	return len(batch), nil
 }
 
 // saveNext writes the present bundle of r, and moves to the next one.
-func (s *saver) saveNext(r *transfer.Reader, o bundle.Origin) error {
+func (s *saver) saveNext(r *transfer.Reader, origin bundle.Origin) error {
 	defer r.Next()
 	files, err := bundle.NewReader(r)
 	if err != nil {
 		return err
 	}
-	return s.dir.Write(o, files)
+	return s.dest.Write(origin, files)
 }
 
 // flush waits for the written files, counts them, and returns their conflicts.
 func (s *saver) flush() (map[bundle.Origin][]Conflict, error) {
-	done, err := s.dir.Flush()
+	done, err := s.dest.Flush()
 	s.farm.Payload.CountSaved(done.Files, done.Bytes)
 	conflicts := map[bundle.Origin][]Conflict{}
 	for _, c := range done.Conflicts {
@@ -202,12 +210,15 @@ func (s *saver) flush() (map[bundle.Origin][]Conflict, error) {
 
 // originOf describes the input that has created a result's files, or the task if the result has no
 // input. The folder of a task has "+" for each "/" in its ID; no ID contains "+".
-func originOf(x *read.Result) bundle.Origin {
-	o := bundle.Origin{Task: x.Task, Job: x.Job, Failed: x.State != record.Succeeded}
-	if x.Input == nil {
-		o.Text, o.Folder = "task "+x.Task, bundle.TaskPrefix+strings.ReplaceAll(x.Task, "/", "+")
-		return o
+func originOf(result *read.Result) bundle.Origin {
+	origin := bundle.Origin{Task: result.Task, Job: result.Job, Failed: result.State != record.Succeeded}
+	if result.Input == nil {
+		origin.Text = "task " + result.Task
+		origin.Folder = bundle.TaskPrefix + strings.ReplaceAll(result.Task, "/", "+")
+		return origin
 	}
-	o.Text, o.Folder, o.Reused = fmt.Sprintf("input %d (%.100s)", x.Position, x.Input), fmt.Sprint(bundle.InputPrefix, x.Position), x.Reused
-	return o
+	origin.Text = fmt.Sprintf("input %d (%.100s)", result.Position, result.Input)
+	origin.Folder = fmt.Sprint(bundle.InputPrefix, result.Position)
+	origin.Reused = result.Reused
+	return origin
 }

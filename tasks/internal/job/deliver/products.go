@@ -10,6 +10,7 @@ import (
 	"farm/internal/chunk/transfer"
 	"farm/internal/credential"
 	"farm/internal/work/kinds"
+	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/record"
 )
 
@@ -27,8 +28,9 @@ func openOutDir(ctx context.Context, farm record.Farm, path string) (*bundle.Out
 	dir.Products = func(wanted func([]bundle.Entry) bool) iter.Seq[*bundle.Reader] {
 		return func(yield func(*bundle.Reader) bool) {
 			s := productSearch{farm: farm, wanted: wanted, yield: yield}
-			// && stops the search once the consumer has enough.
-			_ = s.searchKind(ctx, kinds.Command) && s.searchKind(ctx, kinds.Program)
+			if more := s.searchKind(ctx, kinds.Command); more {
+				s.searchKind(ctx, kinds.Program)
+			}
 		}
 	}
 	return dir, nil
@@ -45,10 +47,11 @@ type productSearch struct {
 
 // searchKind yields the bundles of the successful tasks of one kind, the newest first.
 func (s productSearch) searchKind(ctx context.Context, kind kinds.Name) bool {
+	// The tasks of a kind are those that need its capability.
 	needs := []string{kinds.Of(string(kind), "").Capability("")}
 	for from := ""; ; {
 		q := &api.ListTasks{State: record.Succeeded, Needs: needs, Brief: true, Limit: record.MaxPage, From: from}
-		r, _ := s.farm.Conn.Do(ctx, &api.Call{Op: &api.Call_ListTasks{ListTasks: q}}, false) // an error gives an empty last page
+		r, _ := s.farm.Conn.Do(ctx, &api.Call{Op: &api.Call_ListTasks{ListTasks: q}}, conn.ShortCall) // an error gives an empty last page
 		if !s.searchPage(ctx, r.GetTasks().GetTasks()) {
 			return false
 		}
@@ -62,26 +65,27 @@ func (s productSearch) searchKind(ctx context.Context, kind kinds.Name) bool {
 // searchPage downloads the first chunk of each bundle, which usually has all its names, and the
 // rest only if it is wanted.
 func (s productSearch) searchPage(ctx context.Context, page []*api.Task) bool {
-	var bundles, beginnings []*api.Manifest
+	var bundles, firstChunks []*api.Manifest
 	for _, t := range page {
-		if m := t.Files; len(m.GetHashes()) >= chunk.HashBytes {
-			bundles, beginnings = append(bundles, m), append(beginnings, &api.Manifest{Size: m.Size, Hashes: m.Hashes[:chunk.HashBytes]})
+		if manifest := t.Files; len(manifest.GetHashes()) >= chunk.HashBytes {
+			bundles = append(bundles, manifest)
+			firstChunks = append(firstChunks, &api.Manifest{Size: manifest.Size, Hashes: manifest.Hashes[:chunk.HashBytes]})
 		}
 	}
-	r := transfer.NewReader(ctx, s.farm.Conn.GetChunks, beginnings...)
+	r := transfer.NewReader(ctx, s.farm.Conn.GetChunks, firstChunks...)
 	defer r.Close()
-	for _, m := range bundles {
+	for _, manifest := range bundles {
 		files, err := bundle.NewReader(r)
-		goOn := true
+		more := true
 		switch {
 		case err == nil && !s.wanted(files.Entries):
 			// The first chunk has all names, and none is wanted.
-		case len(m.Hashes) > chunk.HashBytes: // the bundle has further chunks
-			goOn = s.searchWhole(ctx, m)
+		case len(manifest.Hashes) > chunk.HashBytes: // the bundle has further chunks
+			more = s.searchWhole(ctx, manifest)
 		case err == nil:
-			goOn = s.yield(files)
+			more = s.yield(files)
 		}
-		if !goOn {
+		if !more {
 			return false
 		}
 		r.Next()
@@ -89,9 +93,13 @@ func (s productSearch) searchPage(ctx context.Context, page []*api.Task) bool {
 	return true
 }
 
+// searchWhole downloads a whole bundle, and yields it if it is wanted.
 func (s productSearch) searchWhole(ctx context.Context, m *api.Manifest) bool {
 	r := transfer.NewReader(ctx, s.farm.Conn.GetChunks, m)
 	defer r.Close()
 	files, err := bundle.NewReader(r)
-	return err != nil || !s.wanted(files.Entries) || s.yield(files)
+	if err != nil || !s.wanted(files.Entries) {
+		return true
+	}
+	return s.yield(files)
 }

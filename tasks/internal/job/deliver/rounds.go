@@ -19,15 +19,15 @@ func FilesOfRounds(ctx context.Context, farm record.Farm, list []*api.LoopFiles,
 		return err
 	}
 	manifests := make([]*api.Manifest, len(list))
-	for i, x := range list {
-		manifests[i] = x.Files
+	for i, round := range list {
+		manifests[i] = round.Files
 	}
 	r := transfer.NewReader(ctx, farm.Conn.GetChunks, manifests...)
 	defer r.Close()
-	for _, x := range list {
+	for _, round := range list {
 		var files *bundle.Reader
 		if files, err = bundle.NewReader(r); err == nil {
-			err = dir.Write(originOfRound(x), files)
+			err = dir.Write(originOfRound(round), files)
 		}
 		if err != nil {
 			break
@@ -43,6 +43,6 @@ func FilesOfRounds(ctx context.Context, farm record.Farm, list []*api.LoopFiles,
 	return cmp.Or(flushErr, dir.Close(), err)
 }
 
-func originOfRound(x *api.LoopFiles) bundle.Origin {
-	return bundle.Origin{Text: fmt.Sprint("round ", x.Round), Folder: fmt.Sprint(bundle.TaskPrefix, "round-", x.Round), Replaces: true}
+func originOfRound(round *api.LoopFiles) bundle.Origin {
+	return bundle.Origin{Text: fmt.Sprint("round ", round.Round), Folder: fmt.Sprint(bundle.TaskPrefix, "round-", round.Round), Replaces: true}
 }

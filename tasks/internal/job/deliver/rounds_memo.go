@@ -49,11 +49,14 @@ func (m *RoundsMemo) Add(name string) { m.pending[name] = true }
 
 // Record notes that the added files complete the bundles from first up to next.
 func (m *RoundsMemo) Record(first, next uint64) {
-	record := wire.AppendUint(wire.AppendUint(nil, first), next)
+	record := wire.AppendUint(nil, first)
+	record = wire.AppendUint(record, next)
 	record = wire.AppendUint(record, uint64(len(m.pending)))
 	for name := range m.pending {
 		stamp := m.stampOf(name)
-		record = wire.AppendInt(wire.AppendInt(wire.AppendString(record, name), stamp.size), stamp.modified)
+		record = wire.AppendString(record, name)
+		record = wire.AppendInt(record, stamp.size)
+		record = wire.AppendInt(record, stamp.modified)
 	}
 	clear(m.pending)
 	roundMemos().Append(m.key, record, maxRoundMemoBytes)
@@ -77,13 +80,15 @@ func (m *RoundsMemo) IsIntact(below uint64) bool {
 	return next >= below
 }
 
+// read replays the records. It returns the result of Next, and the newest stamp of each file. A
+// damaged memo counts as empty.
 func (m *RoundsMemo) read() (next uint64, stamps map[string]fileStamp) {
 	stamps = map[string]fileStamp{}
 	for r := wire.NewReader(roundMemos().Read(m.key)); len(r.Rest()) > 0; {
 		first, end := r.Uint(), r.Uint()
 		for range r.Count() {
 			name := r.String()
-			stamps[name] = fileStamp{r.Int(), r.Int()}
+			stamps[name] = fileStamp{size: r.Int(), modified: r.Int()}
 		}
 		if r.Err() != nil {
 			return 0, nil
@@ -102,5 +107,5 @@ func (m *RoundsMemo) stampOf(name string) fileStamp {
 	if err != nil {
 		return fileStamp{}
 	}
-	return fileStamp{info.Size(), info.ModTime().UnixNano()}
+	return fileStamp{size: info.Size(), modified: info.ModTime().UnixNano()}
 }

@@ -12,9 +12,11 @@ import (
 	"farm/tasks/internal/conn"
 )
 
-// maxFed is the number of inputs that can wait in a feed. A feed is also full at MaxChunkBytes.
-const maxFed = 1024
+// maxWaitingInputs is the number of inputs that can wait in a feed. A feed is also full at
+// MaxChunkBytes.
+const maxWaitingInputs = 1024
 
+// mapInput is one element of the inputs: its JSON, or the error that ends them.
 type mapInput struct {
 	json json.RawMessage
 	err  error
@@ -23,9 +25,9 @@ type mapInput struct {
 // Feed passes inputs from the goroutine that reads them to one consumer. Each input is available at
 // once, but the consumer takes all that wait together.
 type Feed struct {
-	mu      sync.Mutex
-	waiting []mapInput
-	bytes   int // of waiting
+	mu           sync.Mutex
+	waiting      []mapInput
+	waitingBytes int // of waiting
 
 	filled  chan struct{} // has a value if inputs wait; closed after the last one
 	emptied chan struct{} // gets a value when the consumer takes the inputs of a full feed
@@ -49,15 +51,16 @@ func NewFeed(ctx context.Context, inputs iter.Seq2[json.RawMessage, error]) (_ *
 	}
 }
 
+// read adds the inputs to the feed, up to the first error. It pauses while the feed is full.
 func (f *Feed) read(ctx context.Context, inputs iter.Seq2[json.RawMessage, error]) {
 	defer close(f.filled)
-	n := 0
-	for j, err := range inputs {
+	position := 0
+	for input, err := range inputs {
 		if err == nil {
-			err = CheckJSON(n, j)
+			err = CheckJSON(position, input)
 		}
-		n++
-		if full := f.add(mapInput{j, err}); full {
+		position++
+		if full := f.add(mapInput{json: input, err: err}); full {
 			select {
 			case <-f.emptied:
 			case <-ctx.Done():
@@ -81,26 +84,28 @@ func (f *Feed) add(in mapInput) (full bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.waiting = append(f.waiting, in)
-	f.bytes += len(in.json)
+	f.waitingBytes += len(in.json)
 	if len(f.waiting) == 1 {
 		f.filled <- struct{}{}
 	}
 	return f.full()
 }
 
-func (f *Feed) full() bool { return len(f.waiting) >= maxFed || f.bytes >= MaxChunkBytes }
+func (f *Feed) full() bool {
+	return len(f.waiting) >= maxWaitingInputs || f.waitingBytes >= MaxChunkBytes
+}
 
 // Next returns the next input. It returns nil if the inputs have ended, or if the channel late,
 // which can be nil, fires first.
-func (f *Feed) Next(ctx context.Context, late <-chan time.Time) (json.RawMessage, error) {
+func (f *Feed) Next(ctx context.Context, timeout <-chan time.Time) (json.RawMessage, error) {
 	if f.used == len(f.taken) {
 		if len(f.filled) > 0 {
-			late = nil // waiting inputs win over a timer that has fired too
+			timeout = nil // waiting inputs win over a timer that has fired too
 		}
 		select {
 		case _, more := <-f.filled:
 			f.ended = !more
-		case <-late:
+		case <-timeout:
 			return nil, nil
 		case <-ctx.Done():
 		}
@@ -117,6 +122,7 @@ func (f *Feed) Next(ctx context.Context, late <-chan time.Time) (json.RawMessage
 	return in.json, in.err
 }
 
+// takeAll moves the waiting inputs to the consumer. The two lists swap their memory.
 func (f *Feed) takeAll() {
 	clear(f.taken)
 	f.mu.Lock()
@@ -125,5 +131,5 @@ func (f *Feed) takeAll() {
 		f.emptied <- struct{}{}
 	}
 	f.taken, f.waiting = f.waiting, f.taken[:0]
-	f.used, f.bytes = 0, 0
+	f.used, f.waitingBytes = 0, 0
 }

@@ -10,7 +10,8 @@ import (
 	"farm/internal/api"
 )
 
-// Findings has what the checks of one map have found so far. It is safe for concurrent use.
+// Findings has what the checks of one map have found so far. A map can read and check its inputs in
+// several passes, which share the findings. It is safe for concurrent use.
 type Findings struct {
 	// Code is the answer of the farm about the cell. A map asks once, so that all its passes
 	// convert the inputs alike.

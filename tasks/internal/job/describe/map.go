@@ -82,5 +82,7 @@ func (m *Map) HasFold() bool { return m.Spec.FoldCall != "" }
 
 // SingleInputs reports whether each input has a task of its own.
 func (m *Map) SingleInputs() bool {
-	return !m.Kind.Has(kinds.Batch) || m.Spec.KeepFiles || m.InputFiles != nil || m.Reuse || (m.GetsFiles && m.Chunk == 0)
+	choosesBatchSize := m.Chunk == 0
+	hasFiles := m.Spec.GetKeepFiles() || m.InputFiles != nil || (m.GetsFiles && choosesBatchSize)
+	return !m.Kind.Has(kinds.Batch) || hasFiles || m.Reuse
 }

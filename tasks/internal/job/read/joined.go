@@ -16,8 +16,8 @@ import (
 
 // joined has the joined tasks that a Reader has not returned yet.
 type joined struct {
-	tasks []*api.Task
-	end   error // follows the last one
+	tasks  []*api.Task
+	endErr error // follows the last one
 }
 
 // nextJoined sets result to the next joined task, if there is one.
@@ -28,38 +28,41 @@ func (r *Reader) nextJoined(ctx context.Context) (more bool, err error) {
 			return false, err
 		}
 	}
-	j := r.joined
-	if len(j.tasks) == 0 {
-		return false, j.end
+	rest := r.joined
+	if len(rest.tasks) == 0 {
+		return false, rest.endErr
 	}
-	r.result, j.tasks = OfTask(j.tasks[0]), j.tasks[1:]
+	r.result = OfTask(rest.tasks[0])
 	r.result.Joined = true
+	rest.tasks = rest.tasks[1:]
 	return true, nil
 }
 
 // listJoined waits for the end of the job, if tasks have joined it, and lists them.
 func (r *Reader) listJoined(ctx context.Context) error {
-	if r.o.ListJoined == nil {
+	if r.options.ListJoined == nil {
 		return nil
 	}
 	job, err := r.farm.Job(ctx, r.job)
-	if err != nil || job.Spawned == 0 { // a task joins together with the result of its parent
+	// Spawned counts the joined tasks. A task joins together with the result of its parent, so the
+	// count is not 0 by now if any task joins.
+	if err != nil || job.Spawned == 0 {
 		return err
 	}
 	if job, err = r.farm.WaitJob(ctx, r.job); err != nil {
 		return err
 	}
-	if job.Failed == 0 && !r.o.AllJoined {
+	if job.Failed == 0 && !r.options.AllJoined {
 		return nil
 	}
-	tasks, err := r.o.ListJoined(ctx, job)
+	tasks, err := r.options.ListJoined(ctx, job)
 	if err != nil {
 		return err
 	}
 	slices.SortFunc(tasks, func(a, b *api.Task) int { return strings.Compare(a.Id, b.Id) })
 	r.joined.tasks = tasks
 	if n := uint64(len(tasks)); n < job.Spawned {
-		r.joined.end = fmt.Errorf("%w: farm no longer keeps %d of the %d tasks that have joined the job", conn.ErrNotFound, job.Spawned-n, job.Spawned)
+		r.joined.endErr = fmt.Errorf("%w: farm no longer keeps %d of the %d tasks that have joined the job", conn.ErrNotFound, job.Spawned-n, job.Spawned)
 	}
 	return nil
 }

@@ -23,28 +23,28 @@ type Limit struct {
 	sawCancelled bool // an input was cancelled for another reason than the fold
 }
 
-// count counts a failed input of a job. It returns false if the input has only been cancelled
-// because the fold could not begin.
-func (l *Limit) count(ctx context.Context, farm record.Farm, id string, x *Result) bool {
+// countFailure counts a failed input of a job, and sets Reached if the results end there. It
+// reports whether the consumer gets this result, which it does unless the fold could not begin.
+func (l *Limit) countFailure(ctx context.Context, farm record.Farm, jobID string, result *Result) (deliver bool) {
 	l.failed++
 	// If the fold cannot begin, the farm cancels the inputs. So the first cancelled input is a
 	// reason to ask the farm.
-	firstCancelled := x.State == record.Cancelled && l.HasFold && !l.sawCancelled
+	firstCancelled := result.State == record.Cancelled && l.HasFold && !l.sawCancelled
 	if l.failed != l.StopAfter && !firstCancelled {
 		return true
 	}
-	job, err := farm.Job(ctx, id)
+	job, err := farm.Job(ctx, jobID)
 	if err == nil && job.BeginFailed {
 		l.Reached, l.ByFarm = farm.WhyStopped(ctx, job), true
 		return false
 	}
 	l.sawCancelled = l.sawCancelled || firstCancelled
 	if l.failed == l.StopAfter {
-		l.Reached = record.StoppedError(warning.StoppedJob(id, x.Position, l.StopAfter))
-		l.ByFarm = err == nil && job.LimitReached() && job.GetStoppedAt() <= x.Position
+		l.Reached = record.StoppedError(warning.StoppedJob(jobID, result.Position, l.StopAfter))
+		l.ByFarm = err == nil && job.LimitReached() && job.GetStoppedAt() <= result.Position
 	}
 	if l.ByFarm && l.HasFold {
-		_, _ = farm.WaitJob(ctx, id) // the farm folds the earlier results even if this wait fails
+		_, _ = farm.WaitJob(ctx, jobID) // the farm folds the earlier results even if this wait fails
 	}
 	return true
 }

@@ -26,10 +26,10 @@ import (
 //     error.
 //   - A Reader has no goroutine, and allocates nothing for an input that has succeeded in a batch.
 type Reader struct {
-	farm  record.Farm
-	job   string
-	tasks Tasks
-	o     Options
+	farm    record.Farm
+	job     string
+	tasks   Tasks
+	options Options
 
 	task     Task   // the present one
 	input    Input  // the next one of that task
@@ -42,7 +42,8 @@ type Reader struct {
 	sawPrints bool // the user has been told that the function prints
 
 	// Tasks whose standard error a result has got: the newest, and the newest that is no retry.
-	last, lastBatch string
+	// Both are needed, because retries come between the results of one batch.
+	lastStderrTask, lastStderrBatch string
 }
 
 // Tasks is a source of the finished tasks of a map. It is a Stored, or the stream of the client
@@ -74,8 +75,8 @@ type Options struct {
 }
 
 // New returns a reader of the tasks of a job.
-func New(farm record.Farm, job string, tasks Tasks, o Options) *Reader {
-	return &Reader{farm: farm, job: job, tasks: tasks, o: o}
+func New(farm record.Farm, job string, tasks Tasks, options Options) *Reader {
+	return &Reader{farm: farm, job: job, tasks: tasks, options: options}
 }
 
 // Next returns the next result, which is valid until the next call. It returns nil at the end. The
@@ -89,7 +90,7 @@ func (r *Reader) Next(ctx context.Context) (*Result, error) {
 	if !more && err == nil {
 		more, err = r.nextJoined(ctx)
 	}
-	if more && err == nil && r.o.Stderr {
+	if more && err == nil && r.options.Stderr {
 		err = r.addStderr(ctx)
 	}
 	if !more || err != nil {
@@ -100,7 +101,7 @@ func (r *Reader) Next(ctx context.Context) (*Result, error) {
 
 // nextInput sets result to that of the next input, if there is one.
 func (r *Reader) nextInput(ctx context.Context) (more bool, err error) {
-	limit := r.o.Limit
+	limit := r.options.Limit
 	if limit != nil && limit.Reached != nil {
 		return false, limit.Reached
 	}
@@ -109,60 +110,64 @@ func (r *Reader) nextInput(ctx context.Context) (more bool, err error) {
 			return false, err
 		}
 	}
-	x, t := &r.result, r.task
-	*x = Result{Position: r.position}
-	if r.input.Index < len(t.Known) {
-		x.Input = t.Known[r.input.Index]
+	result := &r.result
+	task := r.task
+	*result = Result{Position: r.position}
+	if r.input.Index < len(task.Known) {
+		result.Input = task.Known[r.input.Index]
 	}
-	if err := x.Follow(ctx, r.input, r.farm.WaitTask); err != nil {
+	if err := result.Follow(ctx, r.input, r.farm.WaitTask); err != nil {
 		return false, err
 	}
-	if t.WithStderr && x.Task == t.Id {
-		x.Stderr, x.StderrCut = string(t.Stderr), t.StderrCut
+	if task.WithStderr && result.Task == task.Id { // no retry has replaced the outcome
+		result.Stderr, result.StderrCut = string(task.Stderr), task.StderrCut
 	}
 	r.input.Index++
 	r.position++
-	if x.Error != nil && limit != nil && !limit.count(ctx, r.farm, r.job, x) {
-		return false, limit.Reached
+	if result.Error != nil && limit != nil {
+		if deliver := limit.countFailure(ctx, r.farm, r.job, result); !deliver {
+			return false, limit.Reached
+		}
 	}
 	return true, nil
 }
 
 // nextTask waits for the next task, if there is one.
 func (r *Reader) nextTask(ctx context.Context) (more bool, err error) {
-	t, err := r.tasks.Next(ctx, r.position)
-	if t.Task == nil || err != nil {
+	task, err := r.tasks.Next(ctx, r.position)
+	if task.Task == nil || err != nil {
 		return false, err
 	}
-	r.warnAboutPrints(ctx, t.Task)
-	r.gaps.Add(r.position, r.position+t.Skipped)
-	r.position += t.Skipped
-	r.task, r.input = t, Input{Task: t.Task, Of: len(t.Results)}
+	r.warnAboutPrints(ctx, task.Task)
+	r.gaps.Add(r.position, r.position+task.Skipped)
+	r.position += task.Skipped
+	r.task = task
+	r.input = Input{Task: task.Task, Of: len(task.Results)}
 	switch {
-	case t.State != record.Succeeded:
-		err = r.readFailure(ctx)
-	case hasOneValue(t.Task):
+	case task.State != record.Succeeded:
+		err = r.readFailedInputs(ctx)
+	case hasOneValue(task.Task):
 		r.input.Of = 1
-	case len(t.Results) == 0:
-		err = fmt.Errorf("%w: task %s has no results", conn.ErrNotFound, t.Id)
+	case len(task.Results) == 0:
+		err = fmt.Errorf("%w: task %s has no results", conn.ErrNotFound, task.Id)
 	}
 	return err == nil, err
 }
 
 // warnAboutPrints points to the output of the first task that has printed something. The results
 // lack that output, unless the task is a command.
-func (r *Reader) warnAboutPrints(ctx context.Context, t *api.Task) {
-	if r.sawPrints || t.StdoutBytes+t.StderrBytes == 0 || t.Kind == string(kinds.Command) {
+func (r *Reader) warnAboutPrints(ctx context.Context, task *api.Task) {
+	if r.sawPrints || task.StdoutBytes+task.StderrBytes == 0 || task.Kind == string(kinds.Command) {
 		return
 	}
 	r.sawPrints = true
-	warning.Tell(ctx, fmt.Sprintf("the function prints, and each task keeps its own output. See: farm logs %s", t.Id))
+	warning.Tell(ctx, fmt.Sprintf("the function prints, and each task keeps its own output. See: farm logs %s", task.Id))
 }
 
-// readFailure asks for the inputs of the present task, which has not succeeded, and for the number
-// of retries.
-func (r *Reader) readFailure(ctx context.Context) error {
-	t, err := r.farm.TaskWithInputs(ctx, r.task.Id)
+// readFailedInputs asks for the inputs of the present task, which has not succeeded, and for the
+// number of retries.
+func (r *Reader) readFailedInputs(ctx context.Context) error {
+	task, err := r.farm.TaskWithInputs(ctx, r.task.Id)
 	if err != nil {
 		return err
 	}
@@ -170,34 +175,36 @@ func (r *Reader) readFailure(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if len(t.GetInputs()) == 0 {
+	if len(task.GetInputs()) == 0 { // no input can take the failure, so it ends the map
 		return &record.TaskError{Task: r.task.Task}
 	}
-	r.task.Known = make([]json.RawMessage, len(t.Inputs))
-	for k, input := range t.Inputs {
-		r.task.Known[k] = input
+	r.task.Known = make([]json.RawMessage, len(task.Inputs))
+	for i, input := range task.Inputs {
+		r.task.Known[i] = input
 	}
-	r.input.Of, r.input.Retries = len(t.Inputs), job.Retries
+	r.input.Of, r.input.Retries = len(task.Inputs), job.Retries
 	return nil
 }
 
 // addStderr gives the result the standard error of its task, unless an earlier result has it. That
 // can take a request, because the tasks in a list come without it.
 func (r *Reader) addStderr(ctx context.Context) error {
-	x := &r.result
-	lacksIt := x.hasStderr && (x.Stderr == "" || x.StderrCut)
-	if lacksIt && x.Task != r.last && x.Task != r.lastBatch {
-		t, err := r.farm.Task(ctx, x.Task)
+	result := &r.result
+	isIncomplete := result.hasStderr && (result.Stderr == "" || result.StderrCut)
+	isRepeated := result.Task == r.lastStderrTask || result.Task == r.lastStderrBatch
+	if isIncomplete && !isRepeated {
+		task, err := r.farm.Task(ctx, result.Task)
 		if err != nil {
 			return err
 		}
-		x.Stderr, x.StderrCut, x.StderrEnd = string(t.Stderr), t.StderrCut, record.EndAfter(t.Stderr, t.StderrEnd, t.StderrBytes)
-		x.StderrInputs = len(t.Results)
+		result.Stderr, result.StderrCut = string(task.Stderr), task.StderrCut
+		result.StderrEnd = record.EndAfter(task.Stderr, task.StderrEnd, task.StderrBytes)
+		result.StderrInputs = len(task.Results)
 	}
-	r.last = x.Task
+	r.lastStderrTask = result.Task
 	// The IDs of retries and of joined tasks have a slash, and those of batches have none.
-	if !strings.Contains(x.Task, "/") {
-		r.lastBatch = x.Task
+	if !strings.Contains(result.Task, "/") {
+		r.lastStderrBatch = result.Task
 	}
 	return nil
 }

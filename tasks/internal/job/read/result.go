@@ -35,10 +35,10 @@ type Result struct {
 }
 
 // OfTask returns the outcome of a whole task, which has no value.
-func OfTask(t *api.Task) (x Result) {
-	x.setTask(t)
-	x.Error = t.Error
-	return x
+func OfTask(t *api.Task) (result Result) {
+	result.setTask(t)
+	result.Error = t.Error
+	return result
 }
 
 // Input names one input of a task.
@@ -52,26 +52,26 @@ type Input struct {
 // Follow sets the outcome of an input: that in its own task, or after a failure that of its newest
 // retry. It is the only code that follows retries. lookup returns a task, and decides whether to
 // wait for its end.
-func (x *Result) Follow(ctx context.Context, in Input, lookup func(context.Context, string) (*api.Task, error)) error {
-	x.setOutcome(in.Task, in.Index)
-	if !record.HasFailed(x.State) {
+func (r *Result) Follow(ctx context.Context, in Input, lookup func(context.Context, string) (*api.Task, error)) error {
+	r.setOutcome(in.Task, in.Index)
+	if !record.HasFailed(r.State) {
 		return nil
 	}
 	for round := in.Retries; round > 0; round-- {
-		again, err := lookup(ctx, in.retriedID(round))
+		retry, err := lookup(ctx, in.retryTaskID(round))
 		if err == nil {
-			x.setOutcome(again, 0)
+			r.setOutcome(retry, 0)
 		}
-		if !errors.Is(err, conn.ErrNotFound) {
+		if !errors.Is(err, conn.ErrNotFound) { // ErrNotFound: this round has not retried the input
 			return err
 		}
 	}
 	return nil
 }
 
-// retriedID returns the ID of the task that retries the input in a round, which is the number of a
-// retry of the job. The farm creates these IDs in the same way.
-func (in Input) retriedID(round uint64) string {
+// retryTaskID returns the ID of the task that retries the input in a round, which is the number of
+// a retry of the job. The farm creates these IDs in the same way.
+func (in Input) retryTaskID(round uint64) string {
 	if in.Of == 1 {
 		return fmt.Sprintf("%s/r%d", in.Task.Id, round)
 	}
@@ -79,46 +79,49 @@ func (in Input) retriedID(round uint64) string {
 }
 
 // setTask makes t the task that has ended the input.
-func (x *Result) setTask(t *api.Task) {
-	x.Task, x.State, x.Discarded, x.Notice = t.Id, t.State, t.Discarded, t.Notice
-	x.Job = t.Job
-	x.Created, x.Reused, x.hasStderr = t.Files, t.ReusedFrom != "", t.StderrBytes > 0
+func (r *Result) setTask(t *api.Task) {
+	r.Task, r.State, r.Discarded, r.Notice = t.Id, t.State, t.Discarded, t.Notice
+	r.Job = t.Job
+	r.Created = t.Files
+	r.Reused = t.ReusedFrom != ""
+	r.hasStderr = t.StderrBytes > 0
 }
 
-// setOutcome copies the outcome of input k of a task. An input can succeed in a task that fails.
-func (x *Result) setOutcome(t *api.Task, k int) {
-	x.setTask(t)
-	x.Value, x.Error, x.Exact = nil, nil, nil
-	if k < len(t.Exact) && len(t.Exact[k]) > 0 {
-		x.Exact = t.Exact[k]
+// setOutcome copies the outcome of the input at an index of a task. An input can succeed in a task
+// that fails.
+func (r *Result) setOutcome(t *api.Task, index int) {
+	r.setTask(t)
+	r.Value, r.Error, r.Exact = nil, nil, nil
+	if index < len(t.Exact) && len(t.Exact[index]) > 0 {
+		r.Exact = t.Exact[index]
 	}
 	// t.Missing has the errors of results that have no JSON form. Such an input has succeeded.
-	switch notJSON := errorOfInput(t.Missing, k); {
-	case k < len(t.Results) && notJSON != nil:
-		x.State, x.Error = record.Succeeded, notJSON
-	case k < len(t.Results) && len(t.Results[k]) > 0:
-		x.State, x.Value = record.Succeeded, t.Results[k]
+	switch notJSON := errorOfInput(t.Missing, index); {
+	case index < len(t.Results) && notJSON != nil:
+		r.State, r.Error = record.Succeeded, notJSON
+	case index < len(t.Results) && len(t.Results[index]) > 0:
+		r.State, r.Value = record.Succeeded, t.Results[index]
 	case hasOneValue(t):
-		x.Value = plainjson.OrNull(t.Value)
+		r.Value = plainjson.OrNull(t.Value)
 	default:
-		x.Error = cmp.Or(errorOfInput(t.Failed, k), t.Error)
-		if x.Error == nil && record.HasFailed(t.State) {
-			x.Error = &api.TaskError{Kind: "cancelled"}
+		r.Error = cmp.Or(errorOfInput(t.Failed, index), t.Error)
+		if r.Error == nil && record.HasFailed(t.State) {
+			r.Error = &api.TaskError{Kind: "cancelled"}
 		}
 	}
 }
 
-// hasOneValue reports whether a task has succeeded whose kind has one input in each task. Its value
-// is the result.
+// hasOneValue reports whether a task has succeeded, and is of a kind without batches. Such a task
+// has its result in Value, and not in Results.
 func hasOneValue(t *api.Task) bool {
 	return t.State == record.Succeeded && !kinds.Of(t.Kind, kinds.HandlerIn(t.Needs)).Has(kinds.Batch)
 }
 
-// errorOfInput returns the error that a list has for input k, or nil.
-func errorOfInput(list []*api.InputError, k int) *api.TaskError {
-	for _, f := range list {
-		if int(f.GetIndex()) == k {
-			return f.GetError()
+// errorOfInput returns the error that a list has for the input at an index, or nil.
+func errorOfInput(list []*api.InputError, index int) *api.TaskError {
+	for _, failure := range list {
+		if int(failure.GetIndex()) == index {
+			return failure.GetError()
 		}
 	}
 	return nil

@@ -9,13 +9,14 @@ import (
 	"farm/tasks/internal/job/record"
 )
 
-// Stored is the Tasks of a job that another client has sent, or still sends. The ID of each task
-// contains the position of its first input, so the number of results leads to the next task.
+// Stored is the Tasks of a job that is already sent, or that another client still sends. The ID of
+// each task contains the position of its first input, so the number of results leads to the next
+// task.
 type Stored struct {
-	farm  record.Farm
-	job   record.Job
-	pages *record.Pages // nil if only failures need their inputs
-	tasks uint64        // number of those that Next has returned
+	farm     record.Farm
+	job      record.Job
+	pages    *record.Pages // nil if only failures need their inputs
+	returned uint64        // number of tasks that Next has returned
 }
 
 // NewStored returns the tasks of a job. With keepInputs, all results have their inputs.
@@ -36,7 +37,7 @@ func (s *Stored) Next(ctx context.Context, first uint64) (Task, error) {
 	for position := first; ; {
 		t, err := s.wait(ctx, position)
 		if !errors.Is(err, conn.ErrNotFound) {
-			s.tasks++
+			s.returned++
 			t.Skipped = position - first
 			return t, err
 		}
@@ -63,7 +64,7 @@ func (s *Stored) wait(ctx context.Context, first uint64) (t Task, err error) {
 // explainMissing returns the reason why the job has no task for an input, or nil if its inputs end
 // there. The job may have ended meanwhile, or its client may still submit tasks.
 func (s *Stored) explainMissing(ctx context.Context, first uint64) (err error) {
-	submitted := first < s.job.Inputs
+	submitted := first < s.job.Inputs // by the record from before the search for the task
 	if s.job, err = s.farm.Job(ctx, s.job.Id); err != nil {
 		return err
 	}
@@ -82,5 +83,5 @@ func (s *Stored) hasMore(inputs uint64) bool {
 	case s.job.Inputs > 0:
 		return inputs < s.job.Inputs
 	}
-	return s.tasks < s.job.Total // the job has not counted its inputs
+	return s.returned < s.job.Total // the job has not counted its inputs
 }

@@ -18,7 +18,7 @@ import (
 func (f Farm) BehindGap(ctx context.Context, job string, missing uint64) (uint64, error) {
 	for from := missing; ; {
 		q := &api.ListMapTasks{Job: job, First: from, SkipGap: true}
-		r, err := f.Conn.Do(ctx, &api.Call{Op: &api.Call_ListMapTasks{ListMapTasks: q}}, false)
+		r, err := f.Conn.Do(ctx, &api.Call{Op: &api.Call_ListMapTasks{ListMapTasks: q}}, conn.ShortCall)
 		if errors.Is(err, conn.ErrDenied) || errors.Is(err, conn.ErrNotFound) {
 			return 0, nil
 		}
@@ -26,9 +26,10 @@ func (f Farm) BehindGap(ctx context.Context, job string, missing uint64) (uint64
 			return 0, err
 		}
 		list := r.GetTasks()
-		if found := list.GetTasks(); len(found) > 0 && found[0].First > missing {
-			return found[0].First, nil
+		if tasks := list.GetTasks(); len(tasks) > 0 && tasks[0].First > missing {
+			return tasks[0].First, nil
 		}
+		// After a long search without a task, the farm names the position at which to continue.
 		next, _ := strconv.ParseUint(list.GetNext(), 10, 64) // 0 at the end
 		if next <= from {
 			return 0, nil

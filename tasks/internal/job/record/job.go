@@ -1,6 +1,6 @@
 // Package record has the calls that read and change the records of a job and of its tasks. The
-// parts of package job share them with the methods of tasks.Client, which only translate the answers
-// into their own types.
+// parts of package job share them with the methods of tasks.Client, which only translate the
+// answers into their own types.
 package record
 
 import (
@@ -43,7 +43,8 @@ func (j Job) LimitReached() bool { return j.StoppedAt != nil }
 
 // CallJob makes a call whose answer is a job. verb names the call in errors.
 func (f Farm) CallJob(ctx context.Context, verb, id string, msg *api.Call) (Job, error) {
-	r, err := f.Conn.Do(ctx, msg, msg.GetGetJob().GetWait())
+	isLong := msg.GetGetJob().GetWait()
+	r, err := f.Conn.Do(ctx, msg, isLong)
 	if err != nil {
 		return Job{}, fmt.Errorf("%s job %s: %w", verb, id, err)
 	}
@@ -86,10 +87,11 @@ func (f Farm) WaitJob(ctx context.Context, id string) (Job, error) {
 // The pause between two requests for an open job grows from firstSealPause to lastSealPause.
 const firstSealPause, lastSealPause = 5 * time.Millisecond, 500 * time.Millisecond
 
+// waitUntilSealed polls a job until it is no longer open, which means that it has all its tasks.
 func (f Farm) waitUntilSealed(ctx context.Context, id string) error {
 	var last Job
 	for pause := firstSealPause; ; pause = min(pause+pause/4, lastSealPause) {
-		r, err := f.Conn.Do(ctx, &api.Call{Op: &api.Call_GetJob{GetJob: &api.GetJob{Id: id}}}, false)
+		r, err := f.Conn.Do(ctx, &api.Call{Op: &api.Call_GetJob{GetJob: &api.GetJob{Id: id}}}, conn.ShortCall)
 		if err != nil {
 			return Explain(last.GetIncomplete(), err)
 		}
@@ -115,7 +117,7 @@ type Retry struct {
 }
 
 // ResumeJob continues a cancelled job, and leaves any other job unchanged.
-func (f Farm) ResumeJob(ctx context.Context, id string, o Retry) (Job, error) {
+func (f Farm) ResumeJob(ctx context.Context, id string, retry Retry) (Job, error) {
 	job, err := f.Job(ctx, id)
 	if err == nil && job.Cancelling {
 		job, err = f.WaitJob(ctx, id)
@@ -123,16 +125,19 @@ func (f Farm) ResumeJob(ctx context.Context, id string, o Retry) (Job, error) {
 	if err != nil || !job.Resumable() {
 		return job, err
 	}
-	return f.RetryJob(ctx, job, true, o)
+	const resume = true
+	return f.RetryJob(ctx, job, resume, retry)
 }
 
 // RetryJob retries the inputs of a job that have no result. With resume, a job that lacks the end
 // of its input accepts tasks again.
-func (f Farm) RetryJob(ctx context.Context, job Job, resume bool, o Retry) (Job, error) {
+func (f Farm) RetryJob(ctx context.Context, job Job, resume bool, retry Retry) (Job, error) {
 	if err := Incomplete(job.Incomplete); err != nil && !resume {
 		return Job{}, fmt.Errorf("retry job %s: %w", job.Id, err)
 	}
-	q := &api.RetryJob{Id: job.Id, Round: cmp.Or(o.Round, job.Retries+1), Resume: resume, Cpus: uint32(o.CPUs), Memory: o.Memory, Timeout: int64(o.Timeout),
-		LeastTimeout: int64(o.LeastTimeout)}
+	q := &api.RetryJob{
+		Id: job.Id, Round: cmp.Or(retry.Round, job.Retries+1), Resume: resume,
+		Cpus: uint32(retry.CPUs), Memory: retry.Memory, Timeout: int64(retry.Timeout), LeastTimeout: int64(retry.LeastTimeout),
+	}
 	return f.CallJob(ctx, "retry", job.Id, &api.Call{Op: &api.Call_RetryJob{RetryJob: q}})
 }

@@ -55,7 +55,7 @@ func (f Farm) RaiseRetries(ctx context.Context, id string, n int) (Job, error) {
 	return f.CallJob(ctx, "raise the retries of", id, &api.Call{Op: &api.Call_LimitJob{LimitJob: q}})
 }
 
-// Speculate turns the second attempts of a job on or off.
+// Speculate turns speculation on or off, with which a job starts second attempts of slow tasks.
 func (f Farm) Speculate(ctx context.Context, id string, on bool) error {
 	_, err := f.CallJob(ctx, "change", id, &api.Call{Op: &api.Call_LimitJob{LimitJob: &api.LimitJob{Id: id, Speculate: &on}}})
 	return err

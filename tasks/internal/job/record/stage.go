@@ -21,21 +21,20 @@ const pipelineLevel = 12
 // the level at most levelTries times, with a pause of levelPause.
 const levelTries, levelPause = 50, 100 * time.Millisecond
 
-// shortCall tells Conn.Do that the answer waits for no task, so the whole call has a timeout.
-const shortCall = false
-
 // CheckPipelines returns an error unless the farm has pipelines.
 func (f Farm) CheckPipelines(ctx context.Context) error {
 	isOld := func(n *api.NodeInfo) bool { return n.Reachable && n.Level < pipelineLevel }
 	for try := 0; ; try++ {
 		// The level never falls, so the first try accepts what any node knows (Stale). Later tries
 		// go to the leader. Without Stale, Own makes the leader ask the members for their levels.
-		r, err := f.Conn.Do(ctx, &api.Call{Stale: try == 0, Op: &api.Call_Status{Status: &api.GetStatus{Own: try > 0}}}, shortCall)
+		isFirst := try == 0
+		r, err := f.Conn.Do(ctx, &api.Call{Stale: isFirst, Op: &api.Call_Status{Status: &api.GetStatus{Own: !isFirst}}}, conn.ShortCall)
 		status := r.GetStatus()
 		switch {
 		case err != nil || status.GetLevel() >= pipelineLevel:
 			return err
-		case try == 0: // only one node was asked, and it can be behind
+		case isFirst:
+			continue // only one node was asked, and it can be behind
 		case try == levelTries || slices.ContainsFunc(status.GetNodes(), isOld):
 			return fmt.Errorf(`%w: pipelines need feature level %d, but the farm has level %d: upgrade all its nodes, and start them `+
 				`without --hold-level; "farm node list" shows them`, errors.ErrUnsupported, pipelineLevel, status.GetLevel())
@@ -55,7 +54,7 @@ func (f Farm) InputTasks(ctx context.Context, job Job) iter.Seq2[*api.Task, erro
 	return func(yield func(*api.Task, error) bool) {
 		for first := uint64(0); first < job.Inputs; {
 			q := &api.ListMapTasks{Job: job.Id, First: first, Inputs: inputsPerPage, OnlyInputs: true}
-			r, err := f.Conn.Do(ctx, &api.Call{Op: &api.Call_ListMapTasks{ListMapTasks: q}}, shortCall)
+			r, err := f.Conn.Do(ctx, &api.Call{Op: &api.Call_ListMapTasks{ListMapTasks: q}}, conn.ShortCall)
 			if err == nil && len(r.GetTasks().GetTasks()) == 0 {
 				err = fmt.Errorf("%w: farm does not have the task of input %d", conn.ErrNotFound, first)
 			}

@@ -50,7 +50,7 @@ func (f Farm) Task(ctx context.Context, id string) (*api.Task, error) {
 
 // TaskWithOptions is like Task, but does not read a large result.
 func (f Farm) TaskWithOptions(ctx context.Context, id string) (*api.Task, error) {
-	r, err := f.Conn.Do(ctx, &api.Call{Op: &api.Call_GetTask{GetTask: &api.GetTask{Id: id, Options: true}}}, false)
+	r, err := f.Conn.Do(ctx, &api.Call{Op: &api.Call_GetTask{GetTask: &api.GetTask{Id: id, Options: true}}}, conn.ShortCall)
 	if err != nil {
 		return nil, fmt.Errorf("task %s: %w", id, err)
 	}
@@ -59,7 +59,7 @@ func (f Farm) TaskWithOptions(ctx context.Context, id string) (*api.Task, error)
 
 // TaskWithInputs returns a task with its inputs, and with the position of the first one.
 func (f Farm) TaskWithInputs(ctx context.Context, id string) (*api.Task, error) {
-	r, err := f.Conn.Do(ctx, &api.Call{Op: &api.Call_GetTask{GetTask: &api.GetTask{Id: id, Inputs: true}}}, false)
+	r, err := f.Conn.Do(ctx, &api.Call{Op: &api.Call_GetTask{GetTask: &api.GetTask{Id: id, Inputs: true}}}, conn.ShortCall)
 	return r.GetTask(), err
 }
 
@@ -67,11 +67,11 @@ func (f Farm) TaskWithInputs(ctx context.Context, id string) (*api.Task, error) 
 // error.
 func (f Farm) WaitTask(ctx context.Context, id string) (*api.Task, error) {
 	for {
-		round := WaitRound
-		if d, ok := ctx.Deadline(); ok {
-			round = min(round, max(time.Until(d), time.Millisecond))
+		timeout := WaitRound
+		if deadline, ok := ctx.Deadline(); ok {
+			timeout = min(timeout, max(time.Until(deadline), time.Millisecond))
 		}
-		r, err := f.Conn.Do(ctx, &api.Call{Op: &api.Call_Wait{Wait: &api.Wait{Id: id, Timeout: int64(round)}}}, true)
+		r, err := f.Conn.Do(ctx, &api.Call{Op: &api.Call_Wait{Wait: &api.Wait{Id: id, Timeout: int64(timeout)}}}, conn.LongCall)
 		switch {
 		case err == nil:
 			return r.GetTask(), f.Complete(ctx, r.GetTask())
@@ -115,13 +115,14 @@ func (f Farm) ReadWholeOutput(ctx context.Context, t *api.Task) error {
 	if headroom.IsRefusal(err) {
 		return err
 	}
-	var o api.Outcome
-	if kept := err == nil && bulk.Unmarshal(b, &o) == nil; !kept {
+	var outcome api.Outcome
+	isKept := err == nil && bulk.Unmarshal(b, &outcome) == nil
+	if !isKept {
 		return nil
 	}
-	t.Stdout, t.Stderr, t.StdoutCut, t.StderrCut = o.Stdout, o.Stderr, o.StdoutCut, o.StderrCut
-	if o.Value != nil && t.State == Succeeded {
-		t.Value, t.ValueMissing, t.ValueShown = o.Value, "", nil
+	t.Stdout, t.Stderr, t.StdoutCut, t.StderrCut = outcome.Stdout, outcome.Stderr, outcome.StdoutCut, outcome.StderrCut
+	if outcome.Value != nil && t.State == Succeeded {
+		t.Value, t.ValueMissing, t.ValueShown = outcome.Value, "", nil
 	}
 	return nil
 }
@@ -135,19 +136,21 @@ func (f Farm) ReadResult(ctx context.Context, t *api.Task) error {
 	if errors.Is(err, chunk.ErrMismatch) {
 		err = fmt.Errorf("%w: farm no longer keeps the task", conn.ErrNotFound)
 	}
-	var o api.Outcome
+	var outcome api.Outcome
 	if err == nil {
-		if refusal := headroom.Use(int64(len(b)), func() { err = bulk.Unmarshal(b, &o) }); refusal != nil {
+		// In a node, headroom runs the decoding only if there is memory for it.
+		refusal := headroom.Use(int64(len(b)), func() { err = bulk.Unmarshal(b, &outcome) })
+		if refusal != nil {
 			err = fmt.Errorf("%w: %w", conn.ErrLimit, refusal)
 		}
 	}
 	if err != nil {
 		return fmt.Errorf("result of task %s: %w", t.Id, err)
 	}
-	t.Value, t.Results, t.Missing, t.LargeResult = o.Value, o.Results, o.Missing, nil
-	t.Exact = api.ExactResults(&o, t.Job)
-	if t.Job == "" && len(o.Encoded) == 1 {
-		t.Encoded = o.Encoded[0]
+	t.Value, t.Results, t.Missing, t.LargeResult = outcome.Value, outcome.Results, outcome.Missing, nil
+	t.Exact = api.ExactResults(&outcome, t.Job)
+	if t.Job == "" && len(outcome.Encoded) == 1 { // a single task, with its value in farm's own encoding
+		t.Encoded = outcome.Encoded[0]
 	}
 	return nil
 }
@@ -155,6 +158,7 @@ func (f Farm) ReadResult(ctx context.Context, t *api.Task) error {
 // EndAfter returns the kept end of an output, without the bytes that overlap with its kept
 // beginning. total is the length of the whole output.
 func EndAfter(beginning, end []byte, total uint64) string {
-	rest := total - min(uint64(len(beginning)), total)
-	return string(end[uint64(len(end))-min(uint64(len(end)), rest):])
+	afterBeginning := total - min(uint64(len(beginning)), total)
+	overlap := uint64(len(end)) - min(uint64(len(end)), afterBeginning)
+	return string(end[overlap:])
 }

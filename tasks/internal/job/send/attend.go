@@ -6,10 +6,10 @@ import (
 	"farm/tasks/internal/job/record"
 )
 
-// attend tells the farm whether a map with Here waits for its job or is detached. After a restart,
-// a local farm holds a job whose client was waiting: it starts no further inputs. Either attendance
-// lets the job go on. Call attend before the first input, and before each wait for the job.
-func (j *Job) attend(ctx context.Context) error {
+// setAttendance tells the farm whether a map with Here waits for its job or is detached. After a
+// restart, a local farm holds a job whose client was waiting: it starts no further inputs. Either
+// attendance lets the job go on. Call setAttendance before the first input.
+func (j *Job) setAttendance(ctx context.Context) error {
 	attendance := record.Attended
 	if j.plan.Detached {
 		attendance = record.Detached

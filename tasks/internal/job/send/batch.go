@@ -26,7 +26,7 @@ type batcher struct {
 	progress *Progress
 	folders  outFolders  // has no dir unless the map writes the created files
 	timer    *time.Timer // fires maxBatchWait after the batch's first input; can be nil
-	maxBytes int         // size of a batch that has several inputs
+	maxBytes int         // greatest size of a batch that has several inputs
 	repeats  repeats     // numbers equal inputs, for --reuse
 
 	batch      []json.RawMessage // current batch, not yet submitted
@@ -35,14 +35,16 @@ type batcher struct {
 	first      uint64          // position of the current batch
 	tasks      int             // number of earlier batches
 
+	// These fields serve continueJob.
 	continuing  bool          // the continued job dictates the size of the current batch
-	found       bool          // the job already has the task of the current batch
+	taskExists  bool          // the job already has the task of the current batch
 	foundTasks  uint64        // number of tasks that the job already had
 	foundInputs uint64        // number of their inputs
 	pages       *record.Pages // finds these tasks if there are many; can be nil
 }
 
-// An outlet takes the batches of a map. The types streaming, handing and fileSender implement it.
+// An outlet takes the batches of a map. The types streamOutlet, handOverOutlet and fileSender
+// implement it.
 type outlet interface {
 	// await waits until the outlet would take a new batch. The batch is cut afterwards, so it has
 	// the newest size.
@@ -57,10 +59,10 @@ func (j *Job) newBatcher(progress *Progress) *batcher {
 	b := &batcher{Job: j, pace: newPacer(j.farm, j.plan, progress), progress: progress}
 	progress.job.Store(j)
 	b.folders = outFolders{dir: j.plan.OutDir, program: programOf(j.plan.Command), exists: map[string]bool{}}
-	if b.pace.chunk == 1 && j.plan.Kind.Has(kinds.Bundles) {
+	if b.pace.fixedSize == 1 && j.plan.Kind.Has(kinds.Bundles) { // a task for each input
 		b.pages = j.farm.Pages(j.plan.ID)
 	}
-	remaining := check.MaxTaskBytes
+	remaining := check.MaxTaskBytes // the inputs share this limit with the arguments
 	for name, value := range j.plan.Args {
 		remaining -= len(name) + len(value)
 	}
@@ -75,8 +77,8 @@ func (b *batcher) readInputs(ctx context.Context) (_ *describe.Feed, stop func()
 	}
 	// The check for changed files has read ahead; only commands get here, and their inputs need no
 	// conversion.
-	if b.ahead != nil {
-		return describe.NewFeed(ctx, b.ahead.All)
+	if b.peekedInputs != nil {
+		return describe.NewFeed(ctx, b.peekedInputs.All)
 	}
 	return b.plan.ReadInputs(ctx)
 }
@@ -89,7 +91,7 @@ func (b *batcher) sendAll(ctx context.Context, out outlet) error {
 	if err := b.continueJob(ctx, inputs, out.add); err != nil {
 		return err
 	}
-	for !b.refused.Load() { // refused: the farm has stopped the job
+	for !b.stoppedByFarm.Load() {
 		if err := out.await(ctx); err != nil {
 			return err
 		}
@@ -106,7 +108,7 @@ func (b *batcher) sendAll(ctx context.Context, out outlet) error {
 	if err := out.flush(ctx); err != nil {
 		return err
 	}
-	if b.refused.Load() {
+	if b.stoppedByFarm.Load() {
 		return record.ErrStopped
 	}
 	return nil
@@ -116,12 +118,11 @@ func (b *batcher) sendAll(ctx context.Context, out outlet) error {
 // has a timer, it also stops when the first input has waited for maxBatchWait.
 func (b *batcher) fillBatch(ctx context.Context, inputs *describe.Feed) error {
 	for !b.full() {
-		var late <-chan time.Time
-		// chunk is 0 if the map chooses the size of its batches.
-		if len(b.batch) > 0 && b.pace.chunk == 0 && b.timer != nil {
-			late = b.timer.C
+		var timeout <-chan time.Time
+		if len(b.batch) > 0 && b.pace.choosesSize() && b.timer != nil {
+			timeout = b.timer.C
 		}
-		input, err := inputs.Next(ctx, late)
+		input, err := inputs.Next(ctx, timeout)
 		switch {
 		case input == nil || err != nil:
 			return err
@@ -139,7 +140,7 @@ func (b *batcher) full() bool {
 		return true
 	}
 	// In a pipeline, a batch ends where the next input waits for another earlier task.
-	return b.pace.chunk == 0 && len(b.batch) > 0 && b.plan.WaitsApart(b.first+uint64(len(b.batch)))
+	return b.pace.choosesSize() && len(b.batch) > 0 && b.plan.WaitsApart(b.first+uint64(len(b.batch)))
 }
 
 func (b *batcher) extendBatch(input json.RawMessage) {
@@ -156,20 +157,26 @@ func (b *batcher) nextBatch() {
 	b.plan.ForgetInputs(b.first, len(b.batch))
 	b.tasks++
 	b.first += uint64(len(b.batch))
-	b.batch, b.batchBytes = make([]json.RawMessage, 0, len(b.batch)), 0
+	b.batch = make([]json.RawMessage, 0, len(b.batch))
+	b.batchBytes = 0
 	if b.leftOver != nil {
 		b.extendBatch(b.leftOver)
 		b.leftOver = nil
 	}
 }
 
-// request returns the submission of the current batch.
+// ackOnly is the argument wait of request with which the farm answers as soon as the task is
+// durable.
+const ackOnly = false
+
+// request returns the submission of the current batch. With wait, the farm answers with the result.
 func (b *batcher) request(ctx context.Context, wait bool) (*api.Submit, error) {
 	msg, err := b.plan.Submission(b.first, b.batch, wait)
 	if err != nil {
 		return nil, err
 	}
 	msg.Awaited = !b.plan.Detached || taskopts.IsAwaited(ctx) // somebody waits for the result
+	// Files with attributes, large files and output folders need a worker that supports them.
 	b.plan.Attachments.AskForAttributes(msg)
 	payload.AskForSize(msg, b.plan.Attachments.Parcels...)
 	if b.folders.dir != "" && b.plan.Template != nil && b.plan.Attributes {
@@ -189,7 +196,7 @@ func (b *batcher) request(ctx context.Context, wait bool) (*api.Submit, error) {
 
 // newMapTask returns a mapTask for the current batch.
 func (b *batcher) newMapTask() *mapTask {
-	task := &mapTask{id: record.TaskID(b.plan.ID, b.first), first: b.first, n: len(b.batch), size: b.batchBytes, done: make(chan mapTaskEnd, 1)}
+	task := &mapTask{id: record.TaskID(b.plan.ID, b.first), first: b.first, inputCount: len(b.batch), inputBytes: b.batchBytes, done: make(chan mapTaskEnd, 1)}
 	if b.plan.KeepInputs {
 		task.inputs = b.batch
 	}

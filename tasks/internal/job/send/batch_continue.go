@@ -42,19 +42,19 @@ func (j *Job) Compare(ctx context.Context) error {
 func (b *batcher) continueJob(ctx context.Context, inputs *describe.Feed, submit func(context.Context) error) error {
 	b.continuing = true
 	defer func() { b.continuing = false }()
-	if b.opened.Total == 0 {
+	if b.opened.Total == 0 { // the job has no tasks
 		return b.refuseExtraInputs(ctx, inputs)
 	}
 	for {
-		t, err := b.findTask(ctx, b.first)
+		task, err := b.findTask(ctx, b.first)
 		if err != nil {
 			return err
 		}
-		b.found = t != nil
-		if !b.found { // all tasks were found, or the farm never received this one
+		b.taskExists = task != nil
+		if b.taskExists {
+			err = b.takeInputsOf(ctx, inputs, task)
+		} else { // all tasks were found, or the farm never received this one
 			err = b.takeMissingInputs(ctx, inputs)
-		} else {
-			err = b.takeInputsOf(ctx, inputs, t)
 		}
 		if err != nil {
 			return err
@@ -75,7 +75,7 @@ func (b *batcher) takeMissingInputs(ctx context.Context, inputs *describe.Feed) 
 	if err != nil {
 		return err
 	}
-	n = min(n, cmp.Or(b.pace.chunk, describe.MaxChunk))
+	n = min(n, cmp.Or(b.pace.fixedSize, describe.MaxChunk))
 	if err := b.takeInputs(ctx, inputs, n); err != nil || len(b.batch) == n {
 		return err
 	}
@@ -84,7 +84,8 @@ func (b *batcher) takeMissingInputs(ctx context.Context, inputs *describe.Feed) 
 
 // refuseExtraInputs returns ErrConflict if inputs remain although the job accepts no more tasks.
 func (b *batcher) refuseExtraInputs(ctx context.Context, inputs *describe.Feed) error {
-	if b.opened.State != "running" && b.opened.Finished == 0 { // the job is still open
+	acceptsTasks := b.opened.State != "running" && b.opened.Finished == 0
+	if acceptsTasks {
 		return nil
 	}
 	if b.opened.Resumable() && b.opened.Incomplete != "" { // only Compare gets here: the map will resume the job
@@ -120,24 +121,24 @@ func (b *batcher) differentInputs(detail string, n uint64) error {
 }
 
 // conflictWith returns the error of a map that cannot continue the job with its ID, for a reason.
-func conflictWith(j record.Job, format string, args ...any) error {
-	existing := warning.ExistingID("job", j.GetId(), j.GetState())
+func conflictWith(job record.Job, format string, args ...any) error {
+	existing := warning.ExistingID("job", job.GetId(), job.GetState())
 	return fmt.Errorf("%w: %s, but %s: %s", conn.ErrConflict, existing, fmt.Sprintf(format, args...), warning.AnotherID)
 }
 
 // findTask returns the job's task that begins with input first, or nil.
 func (b *batcher) findTask(ctx context.Context, first uint64) (*api.Task, error) {
-	var t *api.Task
+	var task *api.Task
 	var err error
 	if b.pages != nil {
-		t, err = b.pages.Find(ctx, first)
+		task, err = b.pages.Find(ctx, first)
 	} else {
-		t, err = b.farm.TaskWithInputs(ctx, record.TaskID(b.plan.ID, first))
+		task, err = b.farm.TaskWithInputs(ctx, record.TaskID(b.plan.ID, first))
 	}
 	if errors.Is(err, conn.ErrNotFound) {
 		return nil, nil
 	}
-	return t, err
+	return task, err
 }
 
 // inputsToNextTask returns the number of inputs before the job's next task, or 0 if there is none.
@@ -158,11 +159,11 @@ func (b *batcher) inputsToNextTask(ctx context.Context) (int, error) {
 	}
 	// Without the ranges, try each position. A missing task had at most LargeBatch inputs.
 	for n := 1; n <= mapjob.LargeBatch; n++ {
-		t, err := b.findTask(ctx, b.first+uint64(n))
+		task, err := b.findTask(ctx, b.first+uint64(n))
 		if err != nil {
 			return 0, err
 		}
-		if t != nil {
+		if task != nil {
 			return n, nil
 		}
 	}
@@ -182,16 +183,16 @@ func (b *batcher) takeInputs(ctx context.Context, inputs *describe.Feed, n int) 
 }
 
 // takeInputsOf takes the inputs of an existing task. It returns ErrConflict if they differ.
-func (b *batcher) takeInputsOf(ctx context.Context, inputs *describe.Feed, t *api.Task) error {
-	if err := b.takeInputs(ctx, inputs, len(t.GetInputs())); err != nil {
+func (b *batcher) takeInputsOf(ctx context.Context, inputs *describe.Feed, task *api.Task) error {
+	if err := b.takeInputs(ctx, inputs, len(task.GetInputs())); err != nil {
 		return err
 	}
 	b.foundTasks++
-	b.foundInputs += uint64(len(t.GetInputs()))
+	b.foundInputs += uint64(len(task.GetInputs()))
 	switch {
-	case len(b.batch) < len(t.GetInputs()):
+	case len(b.batch) < len(task.GetInputs()):
 		return b.differentInputs("it has more than %d", b.first+uint64(len(b.batch)))
-	case len(b.batch) == 0 || !b.plan.MatchTask(t, b.first, b.batch):
+	case len(b.batch) == 0 || !b.plan.MatchTask(task, b.first, b.batch):
 		return b.differentInputs("from input %d on", b.first)
 	}
 	return nil

@@ -22,36 +22,38 @@ import (
 
 // A map refuses to start if it would reuse or keep a result, although a file that the result's run
 // can have read has changed since. For example, the user has edited a module that the command's
-// script imports. Package named decides which files count. This file finds the results, in the
-// donors: the jobs from which the map can get results.
+// script imports. Package named decides which files count: its Visit, Job.visit, compares the
+// folder with its state at earlier jobs. This file finds the results, in the donors: the jobs from
+// which the map can get results.
 //
 // For most maps this check ends at once, because nothing has changed since any earlier job of their
 // command. The others read their inputs in advance, because a change matters only for a result that
 // they would really get: after an edit of both a script and its module, all inputs run again
 // anyway.
 
-// checkChanges returns ErrConflict if the map would get a result that a changed file can have made
-// stale.
-func (j *Job) checkChanges(ctx context.Context) error {
+// refuseStaleResults returns ErrConflict if the map would get a result that a changed file can have
+// made stale.
+func (j *Job) refuseStaleResults(ctx context.Context) error {
 	if err := j.recordContinuedTasks(ctx); err != nil {
 		return err
 	}
-	if !slices.ContainsFunc(j.donors, func(job record.Job) bool { return len(j.visit.Changes(job.Job, job.Id)) > 0 }) {
+	hasChanges := func(job record.Job) bool { return len(j.visit.Changes(job.Job, job.Id)) > 0 }
+	if !slices.ContainsFunc(j.donors, hasChanges) {
 		return nil
 	}
-	wanted, err := j.describeInputs(ctx)
+	wanted, err := j.findWantedResults(ctx)
 	if err != nil {
 		return err
 	}
 	var changed []string
 	for _, job := range j.donors {
-		if job.Id == j.plan.ID {
+		if job.Id == j.plan.ID { // the map continues this job, and keeps all its results
 			if paths := j.visit.Changes(job.Job, job.Id); len(paths) > 0 {
 				return cannotContinue(job, paths)
 			}
 			continue
 		}
-		origins, err := j.originsIn(ctx, job, wanted)
+		origins, err := j.takeResultsOf(ctx, job, wanted)
 		if err != nil {
 			return err
 		}
@@ -77,7 +79,7 @@ func CheckRetry(ctx context.Context, farm record.Farm, job record.Job) error {
 	if err != nil {
 		return err
 	}
-	if len(inspected.Stages) == 0 {
+	if len(inspected.Stages) == 0 { // the job belongs to no pipeline
 		return checkOneRetry(ctx, farm, job, ignored)
 	}
 	for _, stage := range inspected.Stages {
@@ -88,6 +90,7 @@ func CheckRetry(ctx context.Context, farm record.Farm, job record.Job) error {
 	return nil
 }
 
+// checkOneRetry is CheckRetry for one job. If the retry may run, it records its start in the visit.
 func checkOneRetry(ctx context.Context, farm record.Farm, job record.Job, ignored []string) error {
 	folder, _ := os.Getwd() // a folder without a path is not that of the job
 	isHere := job.Spec.GetHere() != nil && job.Spec.Here.Folder.GetPath() == folder
@@ -100,13 +103,13 @@ func checkOneRetry(ctx context.Context, farm record.Farm, job record.Job, ignore
 		return nil
 	}
 	hasResults := false
-	for t, err := range j.keptTasks(ctx, job.Id) {
+	for task, err := range j.keptTasks(ctx, job.Id) {
 		if err != nil {
 			return err
 		}
-		if t.State == record.Succeeded {
+		if task.State == record.Succeeded {
 			hasResults = true
-			j.visit.RecordReads(t)
+			j.visit.RecordReads(task)
 		}
 	}
 	if paths := j.visit.Changes(job.Job, job.Id); hasResults && len(paths) > 0 {
@@ -121,45 +124,48 @@ func checkOneRetry(ctx context.Context, farm record.Farm, job record.Job, ignore
 // own job comes first if it exists and can have results.
 func (j *Job) findDonors(ctx context.Context) (donors []record.Job, err error) {
 	if j.plan.Here {
-		own, err := j.farm.Job(ctx, j.plan.ID)
+		ownJob, err := j.farm.Job(ctx, j.plan.ID)
 		switch {
-		case errors.Is(err, conn.ErrNotFound):
+		case errors.Is(err, conn.ErrNotFound): // the job is new, so only other jobs can be donors
 		case err != nil:
 			return nil, err
-		case !slices.Equal(own.Spec.GetArgv(), j.plan.Spec.Argv) || own.Spec.GetHere() == nil: // open reports the conflict
+		case !slices.Equal(ownJob.Spec.GetArgv(), j.plan.Spec.Argv) || ownJob.Spec.GetHere() == nil: // open reports the conflict
 			return nil, nil
-		case ranAll(own): // no input runs again, so no other job matters
-			return []record.Job{own}, nil
-		case own.Done > 0 || own.Succeeded+own.Failed < own.Total:
-			donors = append(donors, own)
+		case allSucceeded(ownJob): // no input runs again, so no other job matters
+			return []record.Job{ownJob}, nil
+		case ownJob.Done > 0 || ownJob.Succeeded+ownJob.Failed < ownJob.Total: // it has results, or unfinished tasks
+			donors = append(donors, ownJob)
 		}
 	}
 	if !j.plan.Reuse || j.plan.Template == nil || !named.Watched(j.namedJob()) {
 		return donors, nil
 	}
-	others, err := j.similarJobs(ctx, "")
-	return append(donors, slices.DeleteFunc(others, func(job record.Job) bool { return job.Id == j.plan.ID })...), err
+	const anyState = ""
+	others, err := j.similarJobs(ctx, anyState)
+	others = slices.DeleteFunc(others, func(job record.Job) bool { return job.Id == j.plan.ID })
+	return append(donors, others...), err
 }
 
 // similarJobs returns the jobs of the client's token that are in a state, and have the same folder
 // and the same fixedWords as the map, the newest first. Their command lines can spell the
 // placeholders differently. An empty state selects all.
 func (j *Job) similarJobs(ctx context.Context, state string) (jobs []record.Job, err error) {
-	var folder, token string
+	var folder string // empty for a map without Here, and so for the jobs that match it
 	if j.plan.Here {
 		if folder, err = os.Getwd(); err != nil {
 			return nil, conn.Invalid(err)
 		}
 	}
-	own := fixedWords(j.plan.Spec.Argv)
+	ownWords := fixedWords(j.plan.Spec.Argv)
 	for cursor, more := "", true; more; more = cursor != "" {
-		r, err := j.farm.Conn.Do(ctx, &api.Call{Op: &api.Call_ListJobs{ListJobs: &api.ListJobs{State: state, Cursor: cursor, Limit: jobsPerPage}}}, false)
+		r, err := j.farm.Conn.Do(ctx, &api.Call{Op: &api.Call_ListJobs{ListJobs: &api.ListJobs{State: state, Cursor: cursor, Limit: jobsPerPage}}}, conn.ShortCall)
 		if err != nil {
 			return nil, err
 		}
 		cursor = r.GetJobs().GetNext()
 		for _, listed := range r.GetJobs().GetJobs() {
-			job, line := record.JobOf(listed), listed.Spec.GetArgv()
+			job := record.JobOf(listed)
+			line := listed.Spec.GetArgv()
 			if len(line) == 0 || listed.Spec.GetHere().GetFolder().GetPath() != folder {
 				continue
 			}
@@ -168,14 +174,15 @@ func (j *Job) similarJobs(ctx context.Context, state string) (jobs []record.Job,
 					return nil, err
 				}
 			}
-			if slices.Equal(fixedWords(job.GetSpec().GetArgv()), own) {
+			if slices.Equal(fixedWords(job.GetSpec().GetArgv()), ownWords) {
 				jobs = append(jobs, job)
 			}
 		}
 	}
-	if len(jobs) > 0 {
-		token, err = j.ownToken(ctx)
+	if len(jobs) == 0 {
+		return nil, nil
 	}
+	token, err := j.ownToken(ctx)
 	return slices.DeleteFunc(jobs, func(job record.Job) bool { return job.By != token }), err
 }
 
@@ -192,12 +199,12 @@ func (j *Job) recordContinuedTasks(ctx context.Context) error {
 	if len(j.donors) == 0 || j.donors[0].Id != j.plan.ID {
 		return nil
 	}
-	for t, err := range j.keptTasks(ctx, j.plan.ID) {
+	for task, err := range j.keptTasks(ctx, j.plan.ID) {
 		if err != nil {
 			return err
 		}
-		if isRunning := t.State == "running"; isRunning || t.State == record.Succeeded {
-			j.visit.RecordUse(t, isRunning)
+		if isRunning := task.State == "running"; isRunning || task.State == record.Succeeded {
+			j.visit.RecordUse(task, isRunning)
 		}
 	}
 	return nil
@@ -218,30 +225,31 @@ func keyOf(input []byte, files []*api.NamedFile, state func(i int) uint64) workK
 
 // wantedResults describes the results for which a map would ask.
 type wantedResults struct {
-	counts  map[workKey]int // for each key, the number of inputs that have no result yet
-	any     bool            // the map has more inputs than it can read in advance, so each result counts
-	onlyJob string          // the only job whose results the map may reuse, or empty
+	counts     map[workKey]int // for each key, the number of inputs that have no result yet
+	matchesAll bool            // the map has more inputs than it can read in advance, so each result counts
+	onlyJob    string          // the only job whose results the map may reuse, or empty
 }
 
-// describeInputs describes all inputs as for their submission, which also tells the visit of their
-// named files.
-func (j *Job) describeInputs(ctx context.Context) (*wantedResults, error) {
-	trial := &Job{farm: j.farm, plan: j.plan, visit: j.visit}
-	trial.prepareReuse()
-	if err := trial.recall(ctx); err != nil {
+// findWantedResults returns the results for which the map would ask. It builds the submission of
+// each input without sending it, which also tells the visit of the named files.
+func (j *Job) findWantedResults(ctx context.Context) (*wantedResults, error) {
+	dryRun := &Job{farm: j.farm, plan: j.plan, visit: j.visit}
+	dryRun.prepareReuse()
+	if err := dryRun.loadOutputHistory(ctx); err != nil {
 		return nil, err
 	}
-	b, wanted := trial.newBatcher(&Progress{}), &wantedResults{counts: map[workKey]int{}}
+	b := dryRun.newBatcher(&Progress{})
+	wanted := &wantedResults{counts: map[workKey]int{}}
 	for input, err := range j.peekInputs() {
 		if errors.Is(err, lookahead.ErrTooLong) {
-			wanted.any = true
+			wanted.matchesAll = true
 			break
 		}
 		if err != nil { // the map ends there too, and reports it
 			break
 		}
 		b.extendBatch(input)
-		msg, err := b.request(ctx, false)
+		msg, err := b.request(ctx, ackOnly)
 		if err != nil {
 			break
 		}
@@ -256,30 +264,32 @@ func (j *Job) describeInputs(ctx context.Context) (*wantedResults, error) {
 	return wanted, nil
 }
 
-// originsIn takes the results of a job out of the wanted ones, and returns the jobs that have
+// takeResultsOf takes the results of a job out of the wanted ones, and returns the jobs that have
 // computed them.
-func (j *Job) originsIn(ctx context.Context, job record.Job, wanted *wantedResults) ([]string, error) {
-	if (len(wanted.counts) == 0 && !wanted.any) || cmp.Or(wanted.onlyJob, job.Id) != job.Id {
+func (j *Job) takeResultsOf(ctx context.Context, job record.Job, wanted *wantedResults) ([]string, error) {
+	wantsNothing := len(wanted.counts) == 0 && !wanted.matchesAll
+	wantsOtherJob := wanted.onlyJob != "" && wanted.onlyJob != job.Id
+	if wantsNothing || wantsOtherJob {
 		return nil, nil
 	}
-	origins := map[string]string{} // by the beginning of the IDs of their tasks
-	for t, err := range j.keptTasks(ctx, job.Id) {
+	origins := map[string]string{} // see addOrigin
+	for task, err := range j.keptTasks(ctx, job.Id) {
 		if err != nil {
 			return nil, err
 		}
-		left := t.GetLeft() // the states in which the task has left its named files
+		left := task.GetLeft() // the states in which the task has left its named files
 		// Superseded: a later job has run the input with other options. Unsteady: a file has
 		// changed during the run.
-		isValid := t.State == record.Succeeded && !t.Superseded && left.GetUnsteady() == ""
-		if !isValid || len(left.GetStates()) != len(t.Named) {
+		isValid := task.State == record.Succeeded && !task.Superseded && left.GetUnsteady() == ""
+		if !isValid || len(left.GetStates()) != len(task.Named) {
 			continue
 		}
-		key := keyOf(t.Inputs[0], t.Named, func(i int) uint64 { return left.States[i] })
-		if wanted.counts[key] == 0 && !wanted.any {
+		key := keyOf(task.Inputs[0], task.Named, func(i int) uint64 { return left.States[i] })
+		if wanted.counts[key] == 0 && !wanted.matchesAll {
 			continue
 		}
 		if len(origins) == 0 { // one task stands for the settings of the whole job
-			if same, err := j.hasSameSettings(ctx, job.Id, t.Id); !same {
+			if same, err := j.hasSameSettings(ctx, job.Id, task.Id); !same {
 				return nil, err
 			}
 		}
@@ -287,37 +297,40 @@ func (j *Job) originsIn(ctx context.Context, job record.Job, wanted *wantedResul
 		if wanted.counts[key] <= 0 {
 			delete(wanted.counts, key)
 		}
-		j.addOrigin(ctx, origins, cmp.Or(t.ReusedFrom, t.Id))
+		j.addOrigin(ctx, origins, cmp.Or(task.ReusedFrom, task.Id))
 	}
 	return slices.Collect(maps.Values(origins)), nil
 }
 
-// addOrigin adds the ID of the job that has run a task. The task can have expired.
-func (j *Job) addOrigin(ctx context.Context, origins map[string]string, task string) {
-	prefix := task[:max(strings.LastIndex(task, "."), 0)] // the ID of a map's task is JOB.POSITION
+// addOrigin adds the ID of the job that has run a task to origins. The key is the task's ID up to
+// its last dot, so that the tasks of one job cost one request. If the task has expired, that prefix
+// serves as the job's ID.
+func (j *Job) addOrigin(ctx context.Context, origins map[string]string, taskID string) {
+	prefix := taskID[:max(strings.LastIndex(taskID, "."), 0)] // the ID of a map's task is JOB.POSITION
 	if _, known := origins[prefix]; known {
 		return
 	}
 	origins[prefix] = prefix
-	if t, err := j.farm.TaskWithInputs(ctx, task); err == nil { // a retry has another form of ID
-		origins[prefix] = t.Job
+	if task, err := j.farm.TaskWithInputs(ctx, taskID); err == nil { // a retry has another form of ID
+		origins[prefix] = task.Job
 	}
 }
 
 // hasSameSettings reports whether a task of a job has the variables and the arguments of the map.
-func (j *Job) hasSameSettings(ctx context.Context, id, task string) (bool, error) {
-	job, err := j.farm.Job(ctx, id)
+func (j *Job) hasSameSettings(ctx context.Context, jobID, taskID string) (bool, error) {
+	job, err := j.farm.Job(ctx, jobID)
 	if err != nil {
 		return false, err
 	}
 	if place := job.Spec.GetHere(); place != nil && here.Changed(place.Env) != "" {
 		return false, nil
 	}
-	r, err := j.farm.Conn.Do(ctx, &api.Call{Op: &api.Call_GetWork{GetWork: &api.GetWork{Task: task}}}, false)
+	r, err := j.farm.Conn.Do(ctx, &api.Call{Op: &api.Call_GetWork{GetWork: &api.GetWork{Task: taskID}}}, conn.ShortCall)
 	if err != nil {
 		return false, err
 	}
-	work, env := r.GetWork().GetWork(), map[string]string{}
+	work := r.GetWork().GetWork()
+	env := map[string]string{}
 	for _, text := range work.GetEnv() {
 		name, value, _ := strings.Cut(text, "=")
 		env[name] = value
@@ -340,24 +353,26 @@ func cannotContinue(job record.Job, paths []string) error {
 		conn.ErrConflict, whatHasChanged(paths), job.Id, anew, ignoreFlags(paths))
 }
 
-// maxShown is the number of changed files that an error names.
-const maxShown = 8
+// maxShownPaths is the number of changed files that an error names.
+const maxShownPaths = 8
 
+// whatHasChanged returns a clause such as `"a.py" has changed`.
 func whatHasChanged(paths []string) string {
 	var shown []string
-	for _, name := range paths[:min(len(paths), maxShown)] {
+	for _, name := range paths[:min(len(paths), maxShownPaths)] {
 		shown = append(shown, fmt.Sprintf("%.200q", name))
 	}
 	switch list := strings.Join(shown, ", "); {
 	case len(paths) == 1:
 		return list + " has changed"
-	case len(paths) > maxShown:
-		return fmt.Sprintf("%s and %d more files have changed", list, len(paths)-maxShown)
+	case len(paths) > maxShownPaths:
+		return fmt.Sprintf("%s and %d more files have changed", list, len(paths)-maxShownPaths)
 	default:
 		return list + " have changed"
 	}
 }
 
+// ignoreFlags returns the flags with which the user can accept the changes of these files.
 func ignoreFlags(paths []string) string {
 	var flags []string
 	for _, pattern := range named.Cover(paths) {

@@ -21,7 +21,8 @@ type flow struct {
 	ended         int // number of tasks that are known to have ended
 	read          int // number of tasks whose results the consumer has taken
 	unreadBytes   int // size of the inputs of the unread tasks
-	wake          chan struct{}
+
+	wake chan struct{} // holds a token when wait must look at the limits again
 }
 
 // newFlow returns a flow whose window, the number of results that the client awaits at once, is
@@ -32,7 +33,7 @@ func newFlow(window int) *flow {
 
 // wait waits until another task may be submitted.
 func (f *flow) wait(ctx context.Context) error {
-	for !f.open() {
+	for !f.hasRoom() {
 		select {
 		case <-f.wake:
 		case <-ctx.Done():
@@ -42,11 +43,13 @@ func (f *flow) wait(ctx context.Context) error {
 	return nil
 }
 
-// open reports whether another task may be submitted now.
-func (f *flow) open() bool {
+// hasRoom reports whether another task may be submitted now.
+func (f *flow) hasRoom() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.submitted-f.ended < f.maxUnfinished && f.submitted-f.read < f.maxUnread && f.unreadBytes < MaxUnreadBytes
+	unfinished := f.submitted - f.ended
+	unread := f.submitted - f.read
+	return unfinished < f.maxUnfinished && unread < f.maxUnread && f.unreadBytes < MaxUnreadBytes
 }
 
 // add counts a submitted task. It reports whether the client may await the result at once.
@@ -76,16 +79,16 @@ func (f *flow) recordEnded(tasks int) {
 	f.signal()
 }
 
-// widen raises the limit for unfinished tasks.
-func (f *flow) widen(tasks int) {
+// raiseUnfinishedLimit raises the limit for unfinished tasks.
+func (f *flow) raiseUnfinishedLimit(tasks int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.maxUnfinished = max(f.maxUnfinished, tasks)
 	f.signal()
 }
 
-// width returns the limit for unfinished tasks.
-func (f *flow) width() int {
+// unfinishedLimit returns the limit for unfinished tasks.
+func (f *flow) unfinishedLimit() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.maxUnfinished

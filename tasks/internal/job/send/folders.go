@@ -25,26 +25,26 @@ const maxKnownFolders = 10_000
 // bundle, because a job creates some of them itself, and must still be the same job when it is
 // continued.
 type outFolders struct {
-	dir     string
-	program string          // the words that say what runs, such as "python train.py"
-	exists  map[string]bool // the first look counts, so that the files of early inputs do not change later runs
-	own     *ownFolders     // nil before a command has named a folder itself
+	dir         string
+	program     string              // the words that say what runs, such as "python train.py"
+	exists      map[string]bool     // what existsInOutDir has found first, so that the files of early inputs do not change later runs
+	selfCreated *selfCreatedFolders // nil before a command has named a folder itself
 }
 
 // addTo lets the worker create the folders that the command of a submission names.
 func (o *outFolders) addTo(msg *api.Submit, line *argv.Template, input json.RawMessage) error {
 	// A command line numbers its inputs from 1.
-	named, err := line.Folders(input, int64(msg.Work.First)+1)
+	mentioned, err := line.Folders(input, int64(msg.Work.First)+1)
 	if err != nil {
 		return conn.Invalid(err)
 	}
 	var folders []string
-	for _, folder := range named {
+	for _, folder := range mentioned {
 		name := folder.Name
 		if o.isLeftToCommand(folder) {
 			name = path.Dir(name)
 		}
-		for name != "." && !o.has(name) {
+		for name != "." && !o.existsInOutDir(name) { // find the nearest ancestor that exists
 			name = path.Dir(name)
 		}
 		if name != "." && !slices.Contains(folders, name) && len(folders) < argv.MaxFolders {
@@ -62,20 +62,21 @@ func (o *outFolders) isLeftToCommand(folder argv.Folder) bool {
 	if folder.IsParent { // the command names only a path inside this folder
 		return false
 	}
-	if o.own == nil {
-		o.own = readOwnFolders(o.dir, o.program)
-		o.own.keep(o.isFilled)
+	if o.selfCreated == nil {
+		// A folder of the memo that is empty now has been prepared by the user.
+		o.selfCreated = readSelfCreatedFolders(o.dir, o.program)
+		o.selfCreated.keep(o.isFilled)
 	}
-	if !o.has(folder.Name) {
-		o.own.add(folder.Name)
+	if !o.existsInOutDir(folder.Name) {
+		o.selfCreated.add(folder.Name)
 	}
-	return o.own.names[folder.Name]
+	return o.selfCreated.names[folder.Name]
 }
 
 // finish forgets the folders that the commands have not created. The user may yet prepare them.
 func (o *outFolders) finish() {
-	if o.own != nil {
-		o.own.keep(o.isFilled)
+	if o.selfCreated != nil {
+		o.selfCreated.keep(o.isFilled)
 	}
 }
 
@@ -90,7 +91,8 @@ func (o *outFolders) isFilled(name string) bool {
 	return err == nil
 }
 
-func (o *outFolders) has(name string) bool {
+// existsInOutDir reports whether the output folder has a folder with a name that a task can carry.
+func (o *outFolders) existsInOutDir(name string) bool {
 	exists, known := o.exists[name]
 	if known {
 		return exists

@@ -24,8 +24,9 @@ const maxFolderMemos = 1024
 
 func folderMemos() disk.UserCache { return disk.UserCache{Name: "folders", Files: maxFolderMemos} }
 
-// ownFolders is the memo about one program and one ResultOptions.OutDir. Its errors do not matter.
-type ownFolders struct {
+// selfCreatedFolders is the memo about one program and one ResultOptions.OutDir. Its errors do not
+// matter.
+type selfCreatedFolders struct {
 	path  string // empty if there is no cache
 	names map[string]bool
 }
@@ -39,16 +40,21 @@ var codeOption = regexp.MustCompile(`^-([elux]*c|m|u)$`)
 func programOf(command []string) string {
 	words := strings.Fields(strings.Join(command, " "))
 	if len(words) > 2 && codeOption.MatchString(words[1]) {
-		words = slices.Delete(words, 1, 2)
+		words = slices.Delete(words, 1, 2) // the option itself
 	}
-	if len(words) > 1 && !strings.HasPrefix(words[1], "-") {
-		return words[0] + " " + words[1]
+	switch {
+	case len(words) == 0:
+		return ""
+	case len(words) == 1 || strings.HasPrefix(words[1], "-"):
+		return words[0]
 	}
-	return strings.Join(words[:min(len(words), 1)], "")
+	return words[0] + " " + words[1]
 }
 
-func readOwnFolders(outDir, program string) *ownFolders {
-	o := &ownFolders{names: map[string]bool{}}
+// readSelfCreatedFolders reads a memo, which is a sequence of JSON strings with the names of
+// folders.
+func readSelfCreatedFolders(outDir, program string) *selfCreatedFolders {
+	o := &selfCreatedFolders{names: map[string]bool{}}
 	dir, err := filepath.Abs(outDir)
 	if err != nil {
 		return o
@@ -71,11 +77,11 @@ func readOwnFolders(outDir, program string) *ownFolders {
 
 // add records that the program runs without a folder. It writes at once, because a client can die
 // after the first files.
-func (o *ownFolders) add(name string) {
+func (o *selfCreatedFolders) add(name string) {
 	if o.path == "" || o.names[name] || len(o.names) >= maxKnownFolders {
 		return
 	}
-	if len(o.names) == 0 {
+	if len(o.names) == 0 { // a new memo needs space in the cache
 		folderMemos().Prune()
 	}
 	o.names[name] = true
@@ -86,7 +92,7 @@ func (o *ownFolders) add(name string) {
 }
 
 // keep forgets the folders that wanted does not select.
-func (o *ownFolders) keep(wanted func(name string) bool) {
+func (o *selfCreatedFolders) keep(wanted func(name string) bool) {
 	var kept []string
 	for name := range o.names {
 		if wanted(name) {
@@ -96,6 +102,7 @@ func (o *ownFolders) keep(wanted func(name string) bool) {
 	if len(kept) == len(o.names) {
 		return
 	}
+	// Write the memo anew.
 	_ = os.Remove(o.path)
 	clear(o.names)
 	for _, name := range kept {

@@ -21,8 +21,8 @@ import (
 // input of the job can run again.
 
 const (
-	// maxTidied is the number of marks of other jobs about which one map asks the farm.
-	maxTidied = 16
+	// maxOtherMarks is the number of marks of other jobs about which one map asks the farm.
+	maxOtherMarks = 16
 	// markGrace is the age from which a mark without a job is removed. A younger one may belong to
 	// a map that is starting.
 	markGrace = time.Hour
@@ -42,23 +42,26 @@ func (j *Job) openJobHere(ctx context.Context) (record.Job, error) {
 	case isNew:
 		spec.Here, err = j.markFolder(ctx, folder)
 	case err == nil:
-		spec.Here, err = job.Spec.GetHere(), checkSamePlace(job, folder)
+		spec.Here = job.Spec.GetHere()
+		err = checkSamePlace(job, folder)
 	}
 	if err != nil {
 		return record.Job{}, err
 	}
-	job, err = j.farm.OpenJob(ctx, &api.OpenJob{Id: j.plan.ID, Run: j.run, Spec: spec}, nil)
-	refused := slices.ContainsFunc([]error{conn.ErrDenied, conn.ErrInvalid, conn.ErrLimit, conn.ErrConflict}, func(e error) bool { return errors.Is(err, e) })
+	job, err = j.farm.OpenJob(ctx, &api.OpenJob{Id: j.plan.ID, Run: j.runID, Spec: spec}, nil)
+	// After any other error the job may exist, and then needs its mark.
+	refused := errors.Is(err, conn.ErrDenied) || errors.Is(err, conn.ErrInvalid) || errors.Is(err, conn.ErrLimit) || errors.Is(err, conn.ErrConflict)
 	if isNew && refused {
 		here.Remove(spec.Here.Mark.Path)
 	}
-	j.here, j.folderNeed = spec.Here, here.Need(j.plan.ID, spec.Here)
+	j.here = spec.Here
+	j.folderNeed = here.Need(j.plan.ID, spec.Here)
 	return job, err
 }
 
 // ownToken returns the ID of the client's token.
 func (j *Job) ownToken(ctx context.Context) (string, error) {
-	r, err := j.farm.Conn.Do(ctx, &api.Call{Op: &api.Call_Status{Status: &api.GetStatus{Own: true}}}, false)
+	r, err := j.farm.Conn.Do(ctx, &api.Call{Op: &api.Call_Status{Status: &api.GetStatus{Own: true}}}, conn.ShortCall)
 	if err != nil {
 		return "", fmt.Errorf("status: %w", err)
 	}
@@ -71,39 +74,40 @@ func (j *Job) markFolder(ctx context.Context, folder string) (*api.Here, error) 
 	if err != nil {
 		return nil, err
 	}
-	h, err := here.Create(folder, here.Owner{Job: j.plan.ID, Token: token})
+	place, err := here.Create(folder, here.Owner{Job: j.plan.ID, Token: token})
 	if err != nil {
 		return nil, conn.Invalid(err)
 	}
-	h.Env = here.Environment()
-	return h, nil
+	place.Env = here.Environment()
+	return place, nil
 }
 
 // checkSamePlace returns ErrConflict unless this process can continue the job in a folder.
-func checkSamePlace(j record.Job, folder string) error {
-	place := j.Spec.GetHere()
+func checkSamePlace(job record.Job, folder string) error {
+	place := job.Spec.GetHere()
 	switch {
 	case place == nil:
-		return conflictWith(j, "began without --here")
+		return conflictWith(job, "began without --here")
 	case place.GetFolder().GetPath() != folder:
-		return conflictWith(j, "runs in the folder %s, so continue it there", place.GetFolder().GetPath())
+		return conflictWith(job, "runs in the folder %s, so continue it there", place.GetFolder().GetPath())
 	}
 	if name := here.Changed(place.Env); name != "" {
-		return conflictWith(j, "has another value of the variable %s, so continue it in the same environment", name)
+		return conflictWith(job, "has another value of the variable %s, so continue it in the same environment", name)
 	}
-	if ranAll(j) {
+	if allSucceeded(job) {
 		return nil
 	}
-	mark, err := here.Open(place)
+	mark, err := here.Open(place) // further inputs will run, so the mark must still be there
 	if err != nil {
-		return conflictWith(j, "cannot continue, because this machine cannot use the folder %s: %v", folder, err)
+		return conflictWith(job, "cannot continue, because this machine cannot use the folder %s: %v", folder, err)
 	}
 	return mark.Close()
 }
 
-// ranAll reports whether no input of the job can run again.
-func ranAll(j record.Job) bool {
-	return j.State != "open" && j.Incomplete == "" && j.Succeeded == j.Total
+// allSucceeded reports whether a job has all its inputs, and all have succeeded. So none can run
+// again.
+func allSucceeded(job record.Job) bool {
+	return job.State != "open" && job.Incomplete == "" && job.Succeeded == job.Total
 }
 
 // RemoveMarks removes the mark of a map that has ended, unless a retry can need it. It does the
@@ -113,14 +117,16 @@ func (j *Job) RemoveMarks(ctx context.Context) {
 		return
 	}
 	marks := here.Beside(j.here.Mark.Path)
-	i := slices.IndexFunc(marks, func(x here.Mark) bool { return x.Path == j.here.Mark.Path })
+	i := slices.IndexFunc(marks, func(m here.Mark) bool { return m.Path == j.here.Mark.Path })
 	if i < 0 {
 		return
 	}
-	own := marks[i]
-	marks = slices.DeleteFunc(marks, func(x here.Mark) bool { return x.Token != own.Token || x.Path == own.Path })
-	rand.Shuffle(len(marks), func(i, j int) { marks[i], marks[j] = marks[j], marks[i] })
-	for _, mark := range append(marks[:min(len(marks), maxTidied)], own) {
+	ownMark := marks[i]
+	others := slices.DeleteFunc(marks, func(m here.Mark) bool { return m.Token != ownMark.Token || m.Path == ownMark.Path })
+	// Each mark costs a request, so take a random sample. Later maps reach the rest.
+	rand.Shuffle(len(others), func(a, b int) { others[a], others[b] = others[b], others[a] })
+	others = others[:min(len(others), maxOtherMarks)]
+	for _, mark := range append(others, ownMark) {
 		if j.isUnused(ctx, mark) {
 			here.Remove(mark.Path)
 		}
@@ -132,7 +138,7 @@ func (j *Job) isUnused(ctx context.Context, mark here.Mark) bool {
 	job, err := j.farm.Job(ctx, mark.Job)
 	switch {
 	case err == nil && filepath.Base(job.Spec.GetHere().GetMark().GetPath()) == filepath.Base(mark.Path):
-		return ranAll(job)
+		return allSucceeded(job)
 	case err == nil, errors.Is(err, conn.ErrNotFound):
 		// The job is gone, or a newer job with its ID has another mark.
 		return time.Since(mark.Changed) > markGrace

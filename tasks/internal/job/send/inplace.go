@@ -28,9 +28,9 @@ import (
 // that they create may overwrite these.
 func (s *fileSender) recordSent() {
 	var sent bundle.Sent
-	for i, p := range s.parcels {
-		if p != nil && s.plan.Spec.KeepsFiles() {
-			sent.Add(s.calls[i].GetSubmit().Id, p.List)
+	for i, parcel := range s.parcels {
+		if parcel != nil && s.plan.Spec.KeepsFiles() {
+			sent.Add(s.calls[i].GetSubmit().Id, parcel.List)
 		}
 	}
 	sent.Record()
@@ -60,30 +60,36 @@ func (s *fileSender) compareGroup(ctx context.Context, parcels []*payload.Parcel
 }
 
 // editedInPlace reports whether a submission differs from the existing task only by that task's own
-// files. p can be nil.
-func (s *fileSender) editedInPlace(ctx context.Context, asked *api.Submit, p *payload.Parcel) bool {
-	r, err := s.farm.Conn.Do(ctx, &api.Call{Op: &api.Call_GetWork{GetWork: &api.GetWork{Task: asked.Id}}}, false)
-	if err != nil || p == nil {
+// files. parcel can be nil.
+func (s *fileSender) editedInPlace(ctx context.Context, msg *api.Submit, parcel *payload.Parcel) bool {
+	r, err := s.farm.Conn.Do(ctx, &api.Call{Op: &api.Call_GetWork{GetWork: &api.GetWork{Task: msg.Id}}}, conn.ShortCall)
+	if err != nil || parcel == nil {
 		return false
 	}
-	old := r.GetWork().GetWork()
-	if !slices.Equal(old.GetEnv(), asked.Work.Env) || !maps.Equal(old.GetArgs(), asked.Work.Args) || !slices.Equal(old.GetArgv(), asked.Work.Argv) {
+	stored := r.GetWork().GetWork()
+	if !slices.Equal(stored.GetEnv(), msg.Work.Env) || !maps.Equal(stored.GetArgs(), msg.Work.Args) || !slices.Equal(stored.GetArgv(), msg.Work.Argv) {
 		return false
 	}
-	t, err := s.farm.Task(ctx, asked.Id)
-	if err != nil || !record.HasEnded(t) {
+	task, err := s.farm.Task(ctx, msg.Id)
+	if err != nil || !record.HasEnded(task) {
 		return false
 	}
-	var end read.Result
-	err = end.Follow(ctx, read.Input{Task: t, Of: 1, Retries: s.opened.Retries}, s.farm.WaitTask)
-	if err != nil || end.State != record.Succeeded || end.Created == nil {
+	var outcome read.Result // of the task, or of its newest retry
+	err = outcome.Follow(ctx, read.Input{Task: task, Of: 1, Retries: s.opened.Retries}, s.farm.WaitTask)
+	if err != nil || outcome.State != record.Succeeded || outcome.Created == nil {
 		return false
 	}
-	created, err := s.hashFiles(ctx, end.Created)
-	return err == nil && !slices.ContainsFunc(p.List.Entries(), func(e bundle.Entry) bool {
-		sum, err := hashFile(filepath.Join(s.plan.InputDir, filepath.FromSlash(e.Name)))
-		return err != nil || sum != created[e.Name]
-	})
+	created, err := s.hashFiles(ctx, outcome.Created)
+	if err != nil {
+		return false
+	}
+	for _, entry := range parcel.List.Entries() {
+		sum, err := hashFile(filepath.Join(s.plan.InputDir, filepath.FromSlash(entry.Name)))
+		if err != nil || sum != created[entry.Name] {
+			return false
+		}
+	}
+	return true
 }
 
 // hashFiles returns the hash of each file of a stored bundle, by name.

@@ -9,6 +9,10 @@
 // Reused and continued results can be stale, so the package follows files with package named. A
 // named file is a file that a command line mentions. A visit compares the client's folder with its
 // state at earlier jobs. A doubt is a warning to the user that a result can be out of date.
+//
+// Job.Open prepares the job. A batcher then cuts the inputs into batches, whose size a pacer
+// chooses, and an outlet submits each batch as a task. A map that reads its results does that in a
+// Stream, whose window awaits the tasks.
 package send
 
 import (
@@ -37,9 +41,9 @@ import (
 
 // Job is the job of a map, from the view of the client that sends it.
 //
-// A map is a job whose tasks each have a batch of consecutive inputs. The ID of a task follows from
-// the position of its first input (record.TaskID). So the farm recognises a repeated submission,
-// and a later map finds the tasks of an earlier one. The client needs to store nothing.
+// Each task of the job has a batch of consecutive inputs. The ID of a task follows from the
+// position of its first input (record.TaskID). So the farm recognises a repeated submission, and a
+// later map finds the tasks of an earlier one. The client needs to store nothing.
 //
 // Call Open, and then either Results or HandOver. Invariants:
 //
@@ -50,9 +54,9 @@ import (
 //   - A map that ends early calls Abandon. That cancels the job, unless the job belongs to another
 //     map, the farm has stopped it, or the map was detached.
 type Job struct {
-	farm record.Farm
-	plan *check.Plan
-	run  string // tells this map from others that continue the job; empty before Open
+	farm  record.Farm
+	plan  *check.Plan
+	runID string // tells this map from others that continue the job; empty before Open
 
 	// Open sets these fields.
 	opened       record.Job        // the job at that time; it has tasks if this map continues an earlier one
@@ -61,22 +65,22 @@ type Job struct {
 	keptSettings []string          // warnings about settings that the continued job has kept
 	here         *api.Here         // the client's folder and its mark; nil without Map.Here
 	// The need that only a worker which sees that folder meets; empty without Map.Here.
-	folderNeed  string
-	finder      *named.Finder // nil unless the work is a command from this machine
-	change      string        // a sentence about a named file that has changed since an input has succeeded
-	visit       *named.Visit  // can be nil
-	earlier     earlierTasks  // tasks of earlier jobs that have written a file which all inputs name
-	knownInputs atomic.Uint64 // number of this map's inputs whose task in earlier has succeeded
-	replaced    string        // why no result of an earlier job can be reused, or empty
+	folderNeed    string
+	finder        *named.Finder // nil unless the work is a command from this machine
+	changeDoubt   string        // a sentence about a named file that has changed since an input has succeeded
+	visit         *named.Visit  // can be nil
+	earlier       earlierTasks  // tasks of earlier jobs that have written a file which all inputs name
+	knownInputs   atomic.Uint64 // number of this map's inputs whose task in earlier has succeeded
+	noReuseReason string        // why no result of an earlier job can be reused, or empty
 
-	donors []record.Job                         // the jobs whose results the map can get
-	ahead  *lookahead.Sequence[json.RawMessage] // has the inputs if checkChanges has read them
+	donors       []record.Job                         // the jobs whose results the map can get
+	peekedInputs *lookahead.Sequence[json.RawMessage] // has the inputs if refuseStaleResults has read them
 
 	folderDoubts []string // LeaveFolder sets them
 
-	unfollowed firstNames  // with Map.Supplied: paths that the commands name, and words whose values only a run can tell
-	programs   firstNames  // with Map.Supplied: programs that the commands leave to the search path
-	refused    atomic.Bool // the job has stopped, and takes no more inputs
+	unfollowed    firstNames  // with Map.Supplied: paths that the commands name, and words whose values only a run can tell
+	programs      firstNames  // with Map.Supplied: programs that the commands leave to the search path
+	stoppedByFarm atomic.Bool // the farm has refused an input, because it has stopped the job
 }
 
 // NewJob returns the job of a plan. It makes no request.
@@ -84,7 +88,7 @@ func NewJob(farm record.Farm, plan *check.Plan) *Job { return &Job{farm: farm, p
 
 // Open begins the fold, creates or finds the job, and sets its limits. It resumes a cancelled job.
 func (j *Job) Open(ctx context.Context) error {
-	j.run = rand.Text()
+	j.runID = rand.Text()
 	if err := j.Arrive(ctx); err != nil {
 		return err
 	}
@@ -95,15 +99,15 @@ func (j *Job) Open(ctx context.Context) error {
 	if err := j.open(ctx); err != nil {
 		return err
 	}
-	// Before attend: a conflict must not release a job that the farm holds.
+	// Before setAttendance: a conflict must not release a job that the farm holds.
 	if err := j.checkNamedFiles(ctx); err != nil {
 		return err
 	}
-	if err := j.recall(ctx); err != nil {
+	if err := j.loadOutputHistory(ctx); err != nil {
 		return err
 	}
 	j.visit.Begin(j.opened.Job)
-	if err := j.attend(ctx); err != nil {
+	if err := j.setAttendance(ctx); err != nil {
 		return err
 	}
 	if err := j.limitFailures(ctx); err != nil {
@@ -116,15 +120,15 @@ func (j *Job) Open(ctx context.Context) error {
 	if err := j.limitConcurrency(ctx); err != nil {
 		return err
 	}
-	if err := j.speculate(ctx); err != nil {
+	if err := j.setSpeculation(ctx); err != nil {
 		return err
 	}
 	return j.resume(ctx)
 }
 
-// speculate turns the second attempts of the job on or off. If the map does not choose, a continued
-// job keeps its choice.
-func (j *Job) speculate(ctx context.Context) error {
+// setSpeculation turns the second attempts of the job on or off. If the map does not choose, a
+// continued job keeps its choice.
+func (j *Job) setSpeculation(ctx context.Context) error {
 	if on := j.plan.Speculate; on != nil {
 		// Two attempts must not write to a granted folder.
 		return j.farm.Speculate(ctx, j.plan.ID, *on && !kinds.AsksToWrite(j.plan.Grants))
@@ -137,9 +141,10 @@ func (j *Job) open(ctx context.Context) (err error) {
 	if j.plan.Here {
 		j.opened, err = j.openJobHere(ctx)
 	} else {
+		// An existing job can have the program as the last release has built it.
 		err = j.plan.Program.OrReleased(ctx, func(p *payload.Program) (err error) {
 			attached := j.plan.Attachments.With(p)
-			j.opened, err = j.farm.OpenJob(ctx, &api.OpenJob{Id: j.plan.ID, Run: j.run, Spec: j.plan.JobSpec(attached)}, attached.Parcels)
+			j.opened, err = j.farm.OpenJob(ctx, &api.OpenJob{Id: j.plan.ID, Run: j.runID, Spec: j.plan.JobSpec(attached)}, attached.Parcels)
 			return err
 		})
 	}
@@ -155,7 +160,7 @@ func (j *Job) open(ctx context.Context) (err error) {
 	j.plan.Attachments.RecordSent(j.plan.ID)
 	j.keptSettings = j.opened.KeptSettings
 	j.prepareReuse()
-	return j.checkReceived(ctx)
+	return j.loadReceived(ctx)
 }
 
 // adviceForOtherProgram returns advice on how to continue a job whose program the map does not
@@ -168,19 +173,19 @@ func (j *Job) adviceForOtherProgram(ctx context.Context) string {
 	return fmt.Sprintf(`"farm job retry %s" continues the job with its stored program, also if an earlier release has built that`, j.plan.ID)
 }
 
-// checkReceived asks which inputs the job has received, if it knows them. It returns ErrConflict if
+// loadReceived asks which inputs the job has received, if it knows them. It returns ErrConflict if
 // farm no longer has the task of one: the map could neither compare that input nor yield its
 // result.
-func (j *Job) checkReceived(ctx context.Context) error {
-	for first, more := uint64(0), j.opened.KnowsInputs; more; {
-		r, err := j.farm.Conn.Do(ctx, &api.Call{Op: &api.Call_ListMapTasks{ListMapTasks: &api.ListMapTasks{Job: j.plan.ID, First: first, Check: true}}}, false)
+func (j *Job) loadReceived(ctx context.Context) error {
+	var first uint64
+	for more := j.opened.KnowsInputs; more; {
+		r, err := j.farm.Conn.Do(ctx, &api.Call{Op: &api.Call_ListMapTasks{ListMapTasks: &api.ListMapTasks{Job: j.plan.ID, First: first, Check: true}}}, conn.ShortCall)
 		if err != nil {
 			return err
 		}
 		j.received = r.GetTasks().GetReceived()
-		// Next is empty after the last page.
 		first, err = strconv.ParseUint(r.GetTasks().GetNext(), 10, 64)
-		more = err == nil
+		more = err == nil // Next is empty after the last page
 	}
 	return nil
 }
@@ -188,32 +193,33 @@ func (j *Job) checkReceived(ctx context.Context) error {
 // limitFailures gives the job the StopAfter of the map. If the farm cannot keep that limit, a map
 // that reads its results removes the farm's limit, and counts the failures itself in read.Limit.
 func (j *Job) limitFailures(ctx context.Context) error {
-	n := max(j.plan.StopAfter, 0)
+	limit := max(j.plan.StopAfter, 0)
 	hasUnknownInputs := j.opened.Inputs > 0 && !j.opened.KnowsInputs
-	farmCanStop := n <= taskopts.MaxStopAfter && !hasUnknownInputs
+	farmCanStop := limit <= taskopts.MaxStopAfter && !hasUnknownInputs
 	if !j.plan.Detached && !farmCanStop {
-		n = 0
+		limit = 0
 	}
-	if j.plan.StopAfter == 0 || n == int(j.opened.StopAfter) {
+	keepsJobLimit := j.plan.StopAfter == 0
+	if keepsJobLimit || limit == int(j.opened.StopAfter) {
 		return nil
 	}
-	job, err := j.farm.LimitFailures(ctx, j.plan.ID, n)
+	job, err := j.farm.LimitFailures(ctx, j.plan.ID, limit)
 	if err != nil {
 		return err
 	}
 	// The job has cancelled inputs that the new limit may need, so it must end and be resumed.
 	if job.LimitReached() && job.Finished == 0 {
 		if j.hasGap() { // the job would wait for the missing inputs
-			_, err = j.farm.CancelJob(ctx, j.plan.ID)
+			if _, err := j.farm.CancelJob(ctx, j.plan.ID); err != nil {
+				return err
+			}
 		}
-		if err == nil {
-			job, err = j.farm.WaitJob(ctx, j.plan.ID)
+		if job, err = j.farm.WaitJob(ctx, j.plan.ID); err != nil {
+			return err
 		}
 	}
-	if err == nil {
-		j.opened = job
-	}
-	return err
+	j.opened = job
+	return nil
 }
 
 // hasGap reports whether the job lacks inputs before its last one.
@@ -238,11 +244,11 @@ func (j *Job) resume(ctx context.Context) error {
 		return nil
 	}
 	j.resumed = true
-	o := j.plan.Options
-	if err := j.farm.RaiseRetriesIfLower(ctx, j.plan.ID, o.Retries); err != nil {
+	options := j.plan.Options
+	if err := j.farm.RaiseRetriesIfLower(ctx, j.plan.ID, options.Retries); err != nil {
 		return err
 	}
-	job, err := j.farm.ResumeJob(ctx, j.plan.ID, record.Retry{CPUs: o.CPUs, Memory: o.Memory, LeastTimeout: o.Timeout})
+	job, err := j.farm.ResumeJob(ctx, j.plan.ID, record.Retry{CPUs: options.CPUs, Memory: options.Memory, LeastTimeout: options.Timeout})
 	if err == nil {
 		j.opened = job
 	}
@@ -266,7 +272,7 @@ func (b *batcher) handOver(ctx context.Context) (record.Job, error) {
 	if b.plan.Listed != nil {
 		err = b.sendWithFiles(ctx, func(*mapTask) { b.countAccepted(1) })
 	} else {
-		err = b.sendAll(ctx, newHanding(b))
+		err = b.sendAll(ctx, newHandOverOutlet(b))
 	}
 	if err != nil {
 		return record.Job{}, err
@@ -274,13 +280,13 @@ func (b *batcher) handOver(ctx context.Context) (record.Job, error) {
 	return b.seal(ctx)
 }
 
-// refusedAsStopped reports whether err is the refusal of inputs by a job that the farm has stopped.
+// recordIfStopped reports whether err is the refusal of inputs by a job that the farm has stopped.
 // The map then submits no others.
-func (j *Job) refusedAsStopped(err error) bool {
+func (j *Job) recordIfStopped(err error) bool {
 	if err == nil || !conn.RefusedFor(err, api.Reason_JOB_STOPPED) {
 		return false
 	}
-	j.refused.Store(true)
+	j.stoppedByFarm.Store(true)
 	return true
 }
 
@@ -288,7 +294,8 @@ func (j *Job) refusedAsStopped(err error) bool {
 // consumer wants no more results. Abandon cancels the job, unless the job is to go on or the farm
 // has stopped it.
 func (j *Job) Abandon(ctx context.Context, cause error) error {
-	if j.opened.Job == nil || errors.Is(context.Cause(ctx), record.ErrDetached) {
+	wasOpened := j.opened.Job != nil
+	if !wasOpened || errors.Is(context.Cause(ctx), record.ErrDetached) {
 		return cause
 	}
 	if j.mayBeStopped(cause) {
@@ -296,6 +303,7 @@ func (j *Job) Abandon(ctx context.Context, cause error) error {
 			return j.farm.WhyStopped(ctx, job)
 		}
 	}
+	// A conflict with an existing job must not cancel the work of the map that has begun it.
 	belongsToAnother := j.opened.Total > 0 && !j.resumed && errors.Is(cause, conn.ErrConflict)
 	if !belongsToAnother {
 		j.cancel(ctx)
@@ -307,7 +315,7 @@ func (j *Job) Abandon(ctx context.Context, cause error) error {
 func (j *Job) mayBeStopped(err error) bool {
 	hasRules := j.plan.StopAfter > 0 || j.plan.HasFold()
 	cancelledByRule := hasRules && errors.Is(err, record.ErrCancelled)
-	return err != nil && (j.refused.Load() || cancelledByRule)
+	return err != nil && (j.stoppedByFarm.Load() || cancelledByRule)
 }
 
 // cancelTimeout limits the attempt to cancel the job of an abandoned map.
@@ -319,9 +327,9 @@ const cancelTimeout = 5 * time.Second
 func (j *Job) cancel(ctx context.Context) {
 	q := &api.CancelJob{Id: j.plan.ID}
 	if ctx.Err() == nil || errors.Is(context.Cause(ctx), syscall.EPIPE) {
-		q.Run = j.run
+		q.Run = j.runID
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), cancelTimeout)
 	defer cancel()
-	_, _ = j.farm.Conn.Do(ctx, &api.Call{Op: &api.Call_CancelJob{CancelJob: q}}, false) // the farm may be the part that failed
+	_, _ = j.farm.Conn.Do(ctx, &api.Call{Op: &api.Call_CancelJob{CancelJob: q}}, conn.ShortCall) // the farm may be the part that failed
 }

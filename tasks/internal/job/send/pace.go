@@ -35,13 +35,13 @@ const (
 	// steadyRounds is how often in a row the batch size must have been right before a map submits
 	// further ahead than its window.
 	steadyRounds = 3
-	// taskTimeAim is the intended duration of a task: long enough to make the cost of a task
+	// targetTaskTime is the intended duration of a task: long enough to make the cost of a task
 	// negligible, and short enough to spread the work evenly.
-	taskTimeAim = 100 * time.Millisecond
-	// resultBytesAim is the greatest intended size of a task's results. A node writes smaller
+	targetTaskTime = 100 * time.Millisecond
+	// targetResultBytes is the greatest intended size of a task's results. A node writes smaller
 	// results several times, because they pass through the log, while results beyond 480 KiB become
 	// files.
-	resultBytesAim = 2 << 20
+	targetResultBytes = 2 << 20
 	// adaptInterval is the interval at which a map adjusts its batch size.
 	adaptInterval = 50 * time.Millisecond
 	// roundWindows is the number of windows of tasks after which a map doubles its batch size
@@ -57,7 +57,7 @@ type pacer struct {
 	plan     *check.Plan
 	progress *Progress
 
-	chunk     int          // fixed number of inputs in a batch, or 0
+	fixedSize int          // fixed number of inputs in a batch, or 0
 	batchSize atomic.Int64 // intended number of inputs in a batch
 	slots     atomic.Int64 // of the farm, see countSlots
 	flow      *flow        // nil if the map reads no results
@@ -65,48 +65,54 @@ type pacer struct {
 }
 
 func newPacer(farm record.Farm, plan *check.Plan, progress *Progress) *pacer {
-	p := &pacer{farm: farm, plan: plan, progress: progress, chunk: plan.Chunk}
+	p := &pacer{farm: farm, plan: plan, progress: progress, fixedSize: plan.Chunk}
 	if plan.SingleInputs() {
-		p.chunk = 1
+		p.fixedSize = 1
 	}
-	p.batchSize.Store(int64(max(p.chunk, 1)))
+	p.batchSize.Store(int64(max(p.fixedSize, 1)))
 	return p
 }
 
-// awaitResults prepares the pace of a map that reads its results.
-func (p *pacer) awaitResults() {
+// choosesSize reports whether the map adapts the size of its batches.
+func (p *pacer) choosesSize() bool { return p.fixedSize == 0 }
+
+// startFlow prepares the pace of a map that reads its results.
+func (p *pacer) startFlow() {
 	p.flow = newFlow(min(max(windowPerSlot*int(p.slots.Load()), minWindow), maxWindow))
-	p.growth.trials, p.growth.round.begun = p.suitsTrials(), time.Now()
+	p.growth.allowsTrials = p.suitsTrials()
+	p.growth.round.begun = time.Now()
 }
 
 // growEvery is the number of tasks for each slot after which a map that reads no results doubles
 // its batch size.
 const growEvery = 4
 
-// growBlindly lets the batches of a map that reads no results grow with the number of its tasks.
-func (p *pacer) growBlindly(tasks int) {
-	if p.chunk == 0 && tasks%(growEvery*int(cmp.Or(p.slots.Load(), comingSlots))) == 0 {
+// growWithoutResults lets the batches of a map that reads no results grow with the number of its
+// tasks.
+func (p *pacer) growWithoutResults(tasks int) {
+	slots := int(cmp.Or(p.slots.Load(), assumedSlots))
+	if p.choosesSize() && tasks%(growEvery*slots) == 0 {
 		p.batchSize.Store(min(2*p.batchSize.Load(), int64(p.largestBatch())))
 	}
 }
 
 // learnFromExisting lets new batches begin with the size of one that the continued job has.
 func (p *pacer) learnFromExisting(inputs int) {
-	if p.chunk == 0 {
+	if p.choosesSize() {
 		p.batchSize.Store(max(p.batchSize.Load(), int64(min(inputs, describe.MaxChunk))))
 	}
 }
 
 // growth is what a map knows about its ended tasks.
 type growth struct {
-	mu          sync.Mutex
-	hasFiles    bool  // a task has kept created files
-	trials      bool  // the map may choose batches of more than describe.MaxChunk inputs
-	arrived     int   // number of tasks whose results have arrived
-	results     int64 // number of their results
-	resultBytes int64
-	rightRounds int // how often in a row the batch size was right
-	round       round
+	mu           sync.Mutex
+	hasFiles     bool  // a task has kept created files
+	allowsTrials bool  // the map may choose batches of more than describe.MaxChunk inputs
+	arrived      int   // number of tasks whose results have arrived
+	results      int64 // number of their results
+	resultBytes  int64
+	rightRounds  int // how often in a row the batch size was right
+	round        round
 }
 
 // round is the time since a map has adjusted its batch size.
@@ -128,13 +134,13 @@ func (p *pacer) learnFromResult(t *api.Task, inputs int) {
 	p.flow.recordEnded(g.arrived)
 	if n := len(t.GetResults()); n > 0 && n < inputs { // farm has divided the task
 		inputs = n
-		g.trials = false
+		g.allowsTrials = false
 	}
 	if t.GetState() != record.Succeeded {
-		g.trials = false
+		g.allowsTrials = false
 	}
 	// A task with files has one input: farm would divide each batch, and repeat one of its calls.
-	if t.GetFiles() != nil && p.chunk == 0 {
+	if t.GetFiles() != nil && p.choosesSize() {
 		g.hasFiles = true
 		p.batchSize.Store(1)
 	}
@@ -148,6 +154,7 @@ func (p *pacer) learnFromResult(t *api.Task, inputs int) {
 		g.round.took += time.Duration(t.GetTook())
 	}
 	p.adaptBatchSize()
+	// The expected results of the unread tasks must fit into MaxUnreadResults.
 	perTask := g.resultBytes * p.batchSize.Load() / g.results
 	p.flow.limitUnread(int(MaxUnreadResults / max(perTask, 1)))
 }
@@ -169,12 +176,12 @@ func (p *pacer) learnFromJob(job *api.Job) {
 	p.flow.recordEnded(int(job.GetSucceeded() + job.GetFailed()))
 	p.progress.doneInFarm.Store(max(p.progress.doneInFarm.Load(), int64(job.GetDone())))
 	if job.GetFailed() > 0 {
-		p.growth.trials = false
+		p.growth.allowsTrials = false
 	}
 	p.adaptBatchSize()
 }
 
-// adaptBatchSize changes the batch size so that a task takes taskTimeAim on its slot. Beyond
+// adaptBatchSize changes the batch size so that a task takes targetTaskTime on its slot. Beyond
 // provenSize it at most doubles the size at a time, because small batches make the farm look slower
 // than it is. When the size is right, it lets the map submit further ahead. The caller holds
 // growth.mu.
@@ -184,57 +191,70 @@ func (p *pacer) adaptBatchSize() {
 	if done == g.round.doneBefore {
 		return
 	}
-	if p.chunk > 0 || g.hasFiles { // the size is fixed
+	if p.fixedSize > 0 || g.hasFiles { // the size is fixed
 		if g.results > 0 {
-			p.flow.widen(maxAhead)
+			p.flow.raiseUnfinishedLimit(maxAhead)
 		}
 		return
 	}
-	passed, slots := time.Since(g.round.begun), max(p.slots.Load(), 1)
-	// Inputs per second.
-	perSlot := float64(done-g.round.doneBefore) / float64(slots) / max(passed, time.Microsecond).Seconds()
-	aim := int(perSlot * taskTimeAim.Seconds())
-	if g.round.took > 0 {
-		aim = max(aim, int(taskTimeAim*time.Duration(g.round.inputs)/g.round.took))
-	}
-	proven := p.provenSize(done, slots)
-	if g.resultBytes > 0 {
-		// The number of inputs whose results fit into resultBytesAim.
-		fitting := int(resultBytesAim * g.results / g.resultBytes)
-		aim = min(aim, fitting)
-		hasLargeResults := fitting <= describe.MaxChunk // each step of a slow growth would cost many writes
-		if g.trials && hasLargeResults && done >= minWindow {
-			proven = max(proven, min(fitting, p.largestBatch()))
-		}
-	}
+	elapsed := time.Since(g.round.begun)
+	slots := max(p.slots.Load(), 1)
+	ideal, proven := p.estimateSizes(done, slots, elapsed)
+
 	// Usually the size at most doubles in each adaptInterval. It changes earlier if many tasks have
 	// ended in this round, or if the proven size permits a leap.
-	old := int(p.batchSize.Load())
-	target := min(max(aim, 1), 2*old, p.largestBatch())
-	early := target == 2*old && g.round.tasks >= roundWindows*max(minWindow, windowPerSlot*int(slots))
-	if leap := min(aim, proven); leap >= 2*old {
-		target, early = leap, true
+	current := int(p.batchSize.Load())
+	target := min(max(ideal, 1), 2*current, p.largestBatch())
+	manyEnded := g.round.tasks >= roundWindows*max(minWindow, windowPerSlot*int(slots))
+	early := target == 2*current && manyEnded
+	if leap := min(ideal, proven); leap >= 2*current {
+		target = leap
+		early = true
 	}
-	if passed < adaptInterval && !early {
+	if elapsed < adaptInterval && !early {
 		return
 	}
 	g.round = round{begun: time.Now(), doneBefore: done}
 	p.batchSize.Store(int64(target))
-	if target > old {
+	if target > current {
 		g.rightRounds = 0
 		return
 	}
 	g.rightRounds++
 	if g.rightRounds >= steadyRounds {
-		p.flow.widen(maxAhead)
+		p.flow.raiseUnfinishedLimit(maxAhead)
 	}
+}
+
+// estimateSizes returns the batch size that the present round suggests, and the size to which
+// batches may grow at once. done is the number of all inputs that are done. The caller holds
+// growth.mu.
+func (p *pacer) estimateSizes(done, slots int64, elapsed time.Duration) (ideal, proven int) {
+	g := &p.growth
+	// The inputs that one slot finishes in a second.
+	rate := float64(done-g.round.doneBefore) / float64(slots) / max(elapsed, time.Microsecond).Seconds()
+	ideal = int(rate * targetTaskTime.Seconds())
+	if g.round.took > 0 { // the times from the workers can show that the inputs are faster
+		ideal = max(ideal, int(targetTaskTime*time.Duration(g.round.inputs)/g.round.took))
+	}
+	proven = p.provenSize(done, slots)
+	if g.resultBytes > 0 {
+		// The number of inputs whose results fit into targetResultBytes.
+		fitting := int(targetResultBytes * g.results / g.resultBytes)
+		ideal = min(ideal, fitting)
+		hasLargeResults := fitting <= describe.MaxChunk // each step of a slow growth would cost many writes
+		if g.allowsTrials && hasLargeResults && done >= minWindow {
+			proven = max(proven, min(fitting, p.largestBatch()))
+		}
+	}
+	return ideal, proven
 }
 
 // provenSize returns the size to which batches can grow at once if the map uses trials. It is
 // chosen so that a window of tasks has as many inputs as are already done. Once that reaches
 // MaxChunk, it is the largest size, because a wrong guess then costs only a trial.
 func (p *pacer) provenSize(done, slots int64) int {
-	if !p.growth.trials {
+	if !p.growth.allowsTrials {
 		return 0
 	}
 	size := done / max(minWindow, windowPerSlot*slots)

@@ -20,14 +20,14 @@ const (
 	tasksPerSlot = 2
 	// recountEvery is the time between two counts of the slots in a farm with few workers.
 	recountEvery = 2 * time.Second
-	// comingSlots is the number of slots for which MapRun.Submit divides its inputs if the farm has
-	// no worker yet.
-	comingSlots = 1024
+	// assumedSlots is the number of slots for which MapRun.Submit divides its inputs if the farm
+	// has no worker yet.
+	assumedSlots = 1024
 )
 
 // countSlots updates the number of slots in the farm, and returns the number of workers.
 func (p *pacer) countSlots(ctx context.Context) (workers int, err error) {
-	r, err := p.farm.Conn.Do(ctx, &api.Call{Stale: true, Op: &api.Call_Status{Status: &api.GetStatus{}}}, false)
+	r, err := p.farm.Conn.Do(ctx, &api.Call{Stale: true, Op: &api.Call_Status{Status: &api.GetStatus{}}}, conn.ShortCall)
 	if err != nil {
 		return 0, err
 	}
@@ -41,9 +41,10 @@ func (p *pacer) countSlots(ctx context.Context) (workers int, err error) {
 
 // followSlots lets the map submit enough tasks for all slots, until ctx ends.
 func (p *pacer) followSlots(ctx context.Context) {
-	for workers := 0; ctx.Err() == nil; {
-		p.flow.widen(tasksPerSlot * int(p.slots.Load()))
-		// Longer in a farm with many workers.
+	workers := 0
+	for ctx.Err() == nil {
+		p.flow.raiseUnfinishedLimit(tasksPerSlot * int(p.slots.Load()))
+		// A count costs more in a farm with many workers, so Pace stretches the pause.
 		p.farm.Conn.Pause(ctx, recountEvery*time.Duration(leaderstream.Pace(workers)))
 		if ctx.Err() != nil {
 			return
@@ -57,13 +58,14 @@ func (p *pacer) followSlots(ctx context.Context) {
 	}
 }
 
-// largestBatch returns the greatest number of inputs in a batch whose size the map chooses. A batch
-// of inputs with a stated duration must not outlast the workers.
+// largestBatch returns the greatest number of inputs in a batch whose size the map chooses. If the
+// user has stated the duration of an input, a batch has only as many inputs as fit into
+// targetTaskTime, because it must end before its worker does.
 func (p *pacer) largestBatch() int {
 	if d := p.plan.Options.Duration; d > 0 {
-		return int(min(max(taskTimeAim/d, 1), describe.MaxChunk))
+		return int(min(max(targetTaskTime/d, 1), describe.MaxChunk))
 	}
-	if p.growth.trials {
+	if p.growth.allowsTrials {
 		return mapjob.LargeBatch
 	}
 	return describe.MaxChunk
@@ -72,4 +74,4 @@ func (p *pacer) largestBatch() int {
 // suitsTrials reports whether the map can use batches of more than describe.MaxChunk inputs. farm
 // divides such a batch if it is slow, and may then repeat a call. Calls with grants should not be
 // repeated without need.
-func (p *pacer) suitsTrials() bool { return p.chunk <= 0 && len(p.plan.Grants) == 0 }
+func (p *pacer) suitsTrials() bool { return p.fixedSize <= 0 && len(p.plan.Grants) == 0 }

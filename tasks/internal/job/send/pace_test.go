@@ -26,7 +26,7 @@ func batchSizesWithResults(t *testing.T, tasks int, each, between time.Duration,
 		const slots = 4
 		m := newPacer(record.Farm{}, &check.Plan{Map: &describe.Map{Kind: kinds.Of("", ""), Spec: &api.JobSpec{}}}, &Progress{})
 		m.slots.Store(slots)
-		m.flow, m.growth.round.begun, m.growth.trials = newFlow(minWindow), time.Now(), trials
+		m.flow, m.growth.round.begun, m.growth.allowsTrials = newFlow(minWindow), time.Now(), trials
 		for range tasks {
 			n := m.batchSize.Load()
 			sizes = append(sizes, int(n))
@@ -55,7 +55,7 @@ func TestBatchesGrow(t *testing.T) {
 	if sizes := batchSizes(t, 900, time.Microsecond, 0, true); sizes[len(sizes)-1] != mapjob.LargeBatch {
 		t.Errorf("with trials, short inputs end with batches of %d", sizes[len(sizes)-1])
 	}
-	for i, n := range batchSizes(t, 600, taskTimeAim/10, 0, true) {
+	for i, n := range batchSizes(t, 600, targetTaskTime/10, 0, true) {
 		if n > 10 {
 			t.Fatalf("task %d has %d slow inputs", i, n)
 		}
@@ -64,8 +64,8 @@ func TestBatchesGrow(t *testing.T) {
 
 // A busy farm finishes few tasks, however short they are. That is a reason for larger batches.
 func TestBatchesGrowOnABusyFarm(t *testing.T) {
-	for each, want := range map[time.Duration]int{taskTimeAim / 50: 50, taskTimeAim: 1} {
-		sizes := batchSizes(t, 100, each, 2*taskTimeAim, false)
+	for each, want := range map[time.Duration]int{targetTaskTime / 50: 50, targetTaskTime: 1} {
+		sizes := batchSizes(t, 100, each, 2*targetTaskTime, false)
 		if last := sizes[len(sizes)-1]; last != want {
 			t.Errorf("inputs of %v end with batches of %d, want %d", each, last, want)
 		}
@@ -91,7 +91,7 @@ func TestBatchesOfLargeResults(t *testing.T) {
 		each  time.Duration
 		bytes uint64
 		want  int
-	}{{time.Millisecond, 100_000, 20}, {taskTimeAim / 4, 100_000, 4}, {taskTimeAim, 100_000, 1}, {time.Millisecond, 5 << 20, 1}} {
+	}{{time.Millisecond, 100_000, 20}, {targetTaskTime / 4, 100_000, 4}, {targetTaskTime, 100_000, 1}, {time.Millisecond, 5 << 20, 1}} {
 		sizes := batchSizesWithResults(t, 50, c.each, 0, true, c.bytes)
 		if sizes[minWindow] != c.want || slices.Max(sizes) != c.want {
 			t.Errorf("%+v: the batches have %v inputs", c, sizes)

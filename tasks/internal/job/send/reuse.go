@@ -26,10 +26,13 @@ import (
 // which a command reads in place, and numbers equal inputs, so that each repetition gets a result
 // of its own. It does so without Reuse too, because a later map can reuse these results or continue
 // the job.
+//
+// This file adds those descriptions to submissions. It also compares the named files of a continued
+// job, and collects the doubts: the warnings that a reused result can be out of date.
 
-// maxCounted is the number of different inputs whose repetitions a map counts. Repetitions of
+// maxCountedInputs is the number of different inputs whose repetitions a map counts. Repetitions of
 // further ones run again.
-const maxCounted = 1 << 20
+const maxCountedInputs = 1 << 20
 
 // maxUnfollowed is the number of paths or programs that a warning lists.
 const maxUnfollowed = 5
@@ -45,13 +48,13 @@ func (r *repeats) next(w *api.Work) uint64 {
 	if r.counts == nil {
 		r.seed, r.counts = maphash.MakeSeed(), map[uint64]uint32{}
 	}
-	work := w.Purpose
+	work := w.Purpose // with Here: a hash of the work without its options
 	if len(work) == 0 {
 		work = fmt.Appendf(nil, "%q %q %q", w.Input, w.Inputs, w.Argv)
 	}
 	key := maphash.Bytes(r.seed, work)
 	n, known := r.counts[key]
-	if known || len(r.counts) < maxCounted {
+	if known || len(r.counts) < maxCountedInputs {
 		r.counts[key] = n + 1
 	}
 	return uint64(n)
@@ -60,9 +63,9 @@ func (r *repeats) next(w *api.Work) uint64 {
 // prepareReuse sets j.finder, which finds the files that a command line names, if the map runs
 // commands whose files are on this machine.
 func (j *Job) prepareReuse() {
-	p := j.plan
+	plan := j.plan
 	// A server must not look at its own files for a caller.
-	if p.Kind.Has(kinds.Bundles) && p.Template != nil && p.Supplied == nil {
+	if plan.Kind.Has(kinds.Bundles) && plan.Template != nil && plan.Supplied == nil {
 		j.finder = named.NewFinder(j.namedJob())
 	}
 }
@@ -70,20 +73,20 @@ func (j *Job) prepareReuse() {
 // namedJob describes the map for package named. For a map without a command, Line is the name of
 // the function, and only serves to tell maps apart.
 func (j *Job) namedJob() named.Job {
-	p := j.plan
-	job := named.Job{ID: p.ID, Line: cmp.Or(argv.Quote(p.Command), p.Spec.Call), Here: p.Here, Reuse: p.Reuse, Visit: j.visit,
-		Ignored: p.IgnoreChanges, Follows: slices.Concat(p.Spec.From, p.Spec.FromAll, p.Spec.After)}
-	if p.Here { // a continued job has the same variables
-		job.Env = here.Environment()
+	plan := j.plan
+	job := named.Job{
+		ID: plan.ID, Line: cmp.Or(argv.Quote(plan.Command), plan.Spec.Call), Here: plan.Here, Reuse: plan.Reuse, Visit: j.visit,
+		Ignored: plan.IgnoreChanges, Follows: slices.Concat(plan.Spec.From, plan.Spec.FromAll, plan.Spec.After),
 	}
-	if p.Shell || p.Bash {
-		job.Line = strings.Join(p.Command, " ")
+	if plan.Here {
+		job.Env = here.Environment() // a continued job has the same variables
+		job.Shared = slices.Sorted(maps.Values(plan.Shared))
 	}
-	for name, value := range p.Env {
+	if plan.Shell || plan.Bash {
+		job.Line = strings.Join(plan.Command, " ")
+	}
+	for name, value := range plan.Env {
 		job.Env = append(job.Env, name+"="+value)
-	}
-	if p.Here {
-		job.Shared = slices.Sorted(maps.Values(p.Shared))
 	}
 	return job
 }
@@ -106,12 +109,12 @@ func (b *batcher) describeForReuse(ctx context.Context, msg *api.Submit) error {
 	}
 	if len(b.earlier) > 0 { // earlier jobs have written a file that all inputs name
 		earlier := b.earlier.find(b.batch[0], msg.Work.Repeat)
-		b.finder.Restate(msg.Work, earlier)
+		b.finder.Restate(msg.Work, earlier) // hides the changes that the command itself has made
 		if earlier.GetState() == record.Succeeded {
 			b.knownInputs.Add(1)
 		}
 	}
-	if b.replaced != "" { // no result of an earlier job is valid
+	if b.noReuseReason != "" { // no result of an earlier job is valid
 		msg.ReuseJob = b.plan.ID // allows only this job's results, and a job never reuses its own
 	}
 	return nil
@@ -156,26 +159,29 @@ func (b *batcher) recordUnfollowed(w *api.Work) error {
 	return nil
 }
 
+// addNamedFiles adds the states of the files that the command line of the current input names, or
+// that the user has declared for it.
 func (b *batcher) addNamedFiles(ctx context.Context, msg *api.Submit) error {
-	p, input := b.plan, b.batch[0]
-	line, err := p.Template.Preview(input, int64(b.first)+1)
+	plan := b.plan
+	input := b.batch[0]
+	line, err := plan.Template.Preview(input, int64(b.first)+1)
 	if err != nil {
 		return conn.Invalid(err)
 	}
 	var declared []string
-	if (p.Here || b.visit != nil) && p.InputFiles != nil {
-		paths, err := p.InputFiles(input)
+	if (plan.Here || b.visit != nil) && plan.InputFiles != nil {
+		paths, err := plan.InputFiles(input)
 		if err != nil {
 			return conn.Invalid(err)
 		}
 		for _, path := range paths {
-			if p.InputDir != "" && !filepath.IsAbs(path) {
-				path = filepath.Join(p.InputDir, path)
+			if plan.InputDir != "" && !filepath.IsAbs(path) {
+				path = filepath.Join(plan.InputDir, path)
 			}
 			declared = append(declared, path)
 		}
 	}
-	if !p.Here { // the declared files travel with the task, so the farm compares them
+	if !plan.Here { // the declared files travel with the task, so the farm compares them
 		b.visit.FollowInputs(declared...)
 		declared = nil
 	}
@@ -192,12 +198,12 @@ func (j *Job) checkNamedFiles(ctx context.Context) error {
 	if j.finder == nil || j.opened.Done == 0 {
 		return nil
 	}
-	paths, err := j.findChanges(ctx)
+	paths, err := j.changedNamedFiles(ctx)
 	if len(paths) > 0 { // another input can have written such a file, which is no change by the user
-		if err := j.recordUses(ctx); err != nil {
+		if err := j.recordFileUses(ctx); err != nil {
 			return err
 		}
-		paths, err = j.findChanges(ctx)
+		paths, err = j.changedNamedFiles(ctx)
 	}
 	switch {
 	case len(paths) == 0:
@@ -205,13 +211,14 @@ func (j *Job) checkNamedFiles(ctx context.Context) error {
 	case j.plan.Here:
 		return cannotContinue(j.opened, paths)
 	}
-	j.change = fmt.Sprintf("%s since job %s began, which keeps its results", whatHasChanged(paths), j.plan.ID)
+	j.changeDoubt = fmt.Sprintf("%s since job %s began, which keeps its results", whatHasChanged(paths), j.plan.ID)
 	return nil
 }
 
-// findChanges returns the sorted paths of the named files that have changed since their inputs have
-// succeeded.
-func (j *Job) findChanges(ctx context.Context) ([]string, error) {
+// changedNamedFiles returns the sorted paths of the named files that have changed since their
+// inputs have succeeded.
+func (j *Job) changedNamedFiles(ctx context.Context) ([]string, error) {
+	isOnlyTask := j.opened.Inputs == 1 && j.opened.State != "open"
 	changed := map[string]bool{}
 	for task, err := range j.lastTasks(ctx) {
 		if err != nil {
@@ -220,8 +227,8 @@ func (j *Job) findChanges(ctx context.Context) ([]string, error) {
 		if task.State != record.Succeeded {
 			continue
 		}
-		paths, err := j.finder.Changed(ctx, task.Task, j.opened.Inputs == 1 && j.opened.State != "open")
-		if err != nil {
+		paths, err := j.finder.Changed(ctx, task.Task, isOnlyTask)
+		if err != nil { // Changed fails only when ctx ends
 			return nil, conn.ContextError(ctx)
 		}
 		for _, path := range paths {
@@ -231,7 +238,8 @@ func (j *Job) findChanges(ctx context.Context) ([]string, error) {
 	return slices.Sorted(maps.Keys(changed)), nil
 }
 
-func (j *Job) recordUses(ctx context.Context) error {
+// recordFileUses tells the finder which files the tasks of the job name and have written.
+func (j *Job) recordFileUses(ctx context.Context) error {
 	for task, err := range j.lastTasks(ctx) {
 		if err != nil {
 			return err
@@ -271,6 +279,8 @@ func (j *Job) lastTask(ctx context.Context, pages *record.Pages, position, retri
 	if err != nil {
 		return nil, err
 	}
+	// Follow knows the IDs of the retries. Only the task that it finds matters, and not the
+	// outcome.
 	var outcome read.Result
 	err = outcome.Follow(ctx, read.Input{Task: task, Of: 1, Retries: retries}, func(ctx context.Context, id string) (*api.Task, error) {
 		retry, err := j.farm.TaskWithInputs(ctx, id)
@@ -286,8 +296,8 @@ func (j *Job) lastTask(ctx context.Context, pages *record.Pages, position, retri
 func (j *Job) doubts() (sentences []string) {
 	sentences = append(sentences, j.keptSettings...)
 	sentences = append(sentences, j.folderDoubts...)
-	if j.change != "" {
-		sentences = append(sentences, j.change)
+	if j.changeDoubt != "" {
+		sentences = append(sentences, j.changeDoubt)
 	}
 	if paths := j.unfollowed.get(); paths != nil {
 		sentences = append(sentences, fmt.Sprintf("farm does not notice changes of %.200q, which the request has not supplied", paths))
@@ -299,10 +309,10 @@ func (j *Job) doubts() (sentences []string) {
 	return sentences
 }
 
-// CompareShared records a doubt if a file has changed on which a reused result can depend, after
-// the map has stopped reading results.
+// CompareShared records a doubt if a file that several inputs name has changed during the job, and
+// the job has reused results. Call it after the map has stopped reading results.
 func (j *Job) CompareShared(ctx context.Context) {
-	if j.finder == nil || j.change != "" {
+	if j.finder == nil || j.changeDoubt != "" {
 		return
 	}
 	path := j.finder.ChangedMeanwhile(ctx)
@@ -310,7 +320,7 @@ func (j *Job) CompareShared(ctx context.Context) {
 		return
 	}
 	if job, err := j.farm.Job(ctx, j.plan.ID); err != nil || job.Reused > 0 {
-		j.change = fmt.Sprintf("several inputs name %.200q, which has changed during the job, so a reused result can be out of date; "+
+		j.changeDoubt = fmt.Sprintf("several inputs name %.200q, which has changed during the job, so a reused result can be out of date; "+
 			"if inputs depend on each other, run the job without --reuse", path)
 	}
 }
@@ -318,17 +328,17 @@ func (j *Job) CompareShared(ctx context.Context) {
 // WarnOfReused records a warning about the reused results of a job that goes on without its client,
 // which therefore cannot call CompareShared at the end.
 func (j *Job) WarnOfReused(sealed record.Job) {
-	if sealed.Reused == 0 || j.change != "" {
+	if sealed.Reused == 0 || j.changeDoubt != "" {
 		return
 	}
 	if programs := j.programs.get(); programs != nil {
-		j.change = fmt.Sprintf("the job has reused results, and farm does not notice whether the installed programs %.200q have changed since then", programs)
+		j.changeDoubt = fmt.Sprintf("the job has reused results, and farm does not notice whether the installed programs %.200q have changed since then", programs)
 	}
 	if j.finder == nil || sealed.Reused == sealed.Inputs {
 		return
 	}
 	if path := j.finder.SharedData(); path != "" {
-		j.change = fmt.Sprintf("several inputs name %.200q, and a detached job does not notice if one of them changes that file; "+
+		j.changeDoubt = fmt.Sprintf("several inputs name %.200q, and a detached job does not notice if one of them changes that file; "+
 			"if inputs depend on each other, run the job without --reuse", path)
 	}
 }

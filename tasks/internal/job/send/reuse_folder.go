@@ -18,6 +18,7 @@ import (
 
 // Before and after its job, a map looks at the client's current folder. It thereby tells the files
 // that jobs have written from those that the user has changed, which can make a result stale.
+// Job.visit holds what the map has seen. The donors are the jobs whose results the map can get.
 
 // Arrive looks through the current folder before the job runs, if that folder matters. It returns
 // ErrConflict if a result that the map would get can be stale.
@@ -37,7 +38,7 @@ func (j *Job) Arrive(ctx context.Context) (err error) {
 	if ctx.Err() != nil { // the look is incomplete
 		return conn.ContextError(ctx)
 	}
-	return j.checkChanges(ctx)
+	return j.refuseStaleResults(ctx)
 }
 
 // jobFinder returns the function with which named.Arrive finds other jobs.
@@ -53,18 +54,18 @@ func (j *Job) peekInputs() iter.Seq2[json.RawMessage, error] {
 	if j.plan.Listed != nil {
 		return j.plan.Listed.All
 	}
-	j.ahead = lookahead.Of(j.plan.Inputs)
-	return j.ahead.Peek
+	j.peekedInputs = lookahead.Of(j.plan.Inputs)
+	return j.peekedInputs.Peek
 }
 
-// recall finds out what earlier jobs have done to the output files of a command with Reuse. It sets
-// j.replaced and j.earlier.
-func (j *Job) recall(ctx context.Context) (err error) {
+// loadOutputHistory finds out what earlier jobs have done to the output files of a command with
+// Reuse. It sets j.noReuseReason and j.earlier.
+func (j *Job) loadOutputHistory(ctx context.Context) (err error) {
 	if !j.plan.Reuse || j.finder == nil {
 		return nil
 	}
 	if j.plan.Here {
-		j.replaced = j.visit.Replaced()
+		j.noReuseReason = j.visit.Replaced()
 	}
 	j.earlier, err = j.readEarlier(ctx, j.finder.Collectors())
 	return err
@@ -82,26 +83,27 @@ func (e earlierTasks) find(input []byte, repeat uint64) *api.Task {
 	return nil
 }
 
-// readEarlier reads the tasks of some jobs, for at most maxCounted inputs.
-func (j *Job) readEarlier(ctx context.Context, jobs []string) (earlierTasks, error) {
-	found := earlierTasks{}
-	for _, id := range jobs {
-		for t, err := range j.keptTasks(ctx, id) {
+// readEarlier reads the tasks of some jobs, for at most maxCountedInputs inputs.
+func (j *Job) readEarlier(ctx context.Context, jobIDs []string) (earlierTasks, error) {
+	byInput := earlierTasks{}
+	for _, id := range jobIDs {
+		for task, err := range j.keptTasks(ctx, id) {
 			if err != nil {
 				return nil, err
 			}
-			input := string(t.Inputs[0])
-			t.Results, t.Value, t.Stdout, t.Stderr = nil, nil, nil, nil
-			switch others := found[input]; {
-			case len(found) == maxCounted: // the table is full
-			case len(others) == 0 || others[0].Job == t.Job:
-				found[input] = append(others, t)
-			case others[0].Order < t.Order: // t belongs to a newer job
-				found[input] = []*api.Task{t}
+			input := string(task.Inputs[0])
+			task.Results, task.Value, task.Stdout, task.Stderr = nil, nil, nil, nil
+			switch others := byInput[input]; {
+			case len(byInput) == maxCountedInputs:
+				continue // the table is full
+			case len(others) == 0 || others[0].Job == task.Job: // a new input, or its repetition in the same job
+				byInput[input] = append(others, task)
+			case others[0].Order < task.Order: // the task belongs to a newer job
+				byInput[input] = []*api.Task{task}
 			}
 		}
 	}
-	return found, nil
+	return byInput, nil
 }
 
 // keptTasks yields the last task of each input of a job, as far as the farm still has them. An
@@ -141,12 +143,13 @@ func (j *Job) LeaveFolder(ctx context.Context) {
 	}
 	job, err := j.farm.Job(ctx, j.plan.ID)
 	if err == nil && hasFolders && job.Done > 0 { // without Finish, a later map runs the inputs again
-		j.finder.Finish(ctx, ranAll(job))
+		j.finder.Finish(ctx, allSucceeded(job))
 	}
 	if err != nil || j.visit == nil {
 		return
 	}
-	if note := j.visit.Leave(ctx, job.Job, job.Reused > 0 || j.opened.Done > 0); note != "" {
+	tookResults := job.Reused > 0 || j.opened.Done > 0
+	if note := j.visit.Leave(ctx, job.Job, tookResults); note != "" {
 		j.folderDoubts = append(j.folderDoubts, note)
 	}
 	j.doubtAppending(job)
@@ -158,7 +161,9 @@ func (j *Job) doubtAppending(job record.Job) {
 	if j.finder == nil || j.opened.Total > 0 { // Total > 0: the map continues a job
 		return
 	}
+	// Some input runs although it has succeeded in an earlier job.
 	runsAgain := job.Reused < j.knownInputs.Load()
+	// Some input runs, and no earlier task tells whose rows the file has.
 	lacksHistory := len(j.earlier) == 0 && job.Reused < job.Inputs
 	if !runsAgain && !lacksHistory {
 		return

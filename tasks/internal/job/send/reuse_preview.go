@@ -37,7 +37,7 @@ func (j *Job) Preview(ctx context.Context, progress *Progress) (sentences []stri
 		return nil, err
 	}
 	j.prepareReuse()
-	if err := j.recall(ctx); err != nil {
+	if err := j.loadOutputHistory(ctx); err != nil {
 		return nil, err
 	}
 	jobs, err := j.jobsOfCommand(ctx)
@@ -57,14 +57,15 @@ func (j *Job) Preview(ctx context.Context, progress *Progress) (sentences []stri
 			return sentences, err
 		}
 		b.extendBatch(input)
-		msg, err := b.request(ctx, false)
+		msg, err := b.request(ctx, ackOnly)
 		if err != nil {
 			return nil, err
 		}
-		t := earlier.find(input, msg.Work.Repeat)
-		reason := cmp.Or(j.replaced, reasonToRun(msg, t, jobs[t.GetJob()]))
+		last := earlier.find(input, msg.Work.Repeat)
+		// An empty reason means that the input would reuse the result of the last task.
+		reason := cmp.Or(j.noReuseReason, reasonToRun(msg, last, jobs[last.GetJob()]))
 		if reason == "" {
-			if reason, err = j.otherSettings(ctx, msg, t.Id); err != nil {
+			if reason, err = j.compareSettings(ctx, msg, last.Id); err != nil {
 				return nil, err
 			}
 		}
@@ -92,53 +93,53 @@ func (j *Job) jobsOfCommand(ctx context.Context) (map[string]record.Job, error) 
 	return jobs, nil
 }
 
-// reasonToRun returns why a submission cannot get the result of a task of a job, or "". The task
-// can be nil.
-func reasonToRun(msg *api.Submit, t *api.Task, job record.Job) string {
+// reasonToRun returns why a submission cannot get the result of the last task with its input, or
+// "". job is the job of that task. The task can be nil.
+func reasonToRun(msg *api.Submit, last *api.Task, job record.Job) string {
 	switch {
-	case t == nil:
+	case last == nil:
 		return "farm has no result of this command for the input"
-	case t.State != record.Succeeded:
+	case last.State != record.Succeeded:
 		return "its last run has not succeeded"
-	case t.Superseded:
+	case last.Superseded:
 		return "a later job has run the input with other options"
-	case t.Left.GetUnsteady() != "": // Left has the states of the named files after the run
-		return fmt.Sprintf("%q has changed during its last run", t.Left.Unsteady)
+	case last.Left.GetUnsteady() != "": // Left has the states of the named files after the run
+		return fmt.Sprintf("%q has changed during its last run", last.Left.Unsteady)
 	}
 	if name := here.Changed(job.Spec.GetHere().GetEnv()); name != "" {
 		return fmt.Sprintf("the variable %s has changed", name)
 	}
 	for i, file := range msg.Work.Named {
-		if i >= len(t.Left.GetStates()) || t.Named[i].Path != file.Path {
+		if i >= len(last.Left.GetStates()) || last.Named[i].Path != file.Path {
 			return "its last run has followed other files"
 		}
-		if t.Left.States[i] != file.State || t.Named[i].Content != file.Content {
+		if last.Left.States[i] != file.State || last.Named[i].Content != file.Content {
 			return fmt.Sprintf("%q has changed", file.Path)
 		}
 	}
-	if msg.ReuseJob != "" && msg.ReuseJob != t.Job {
+	if msg.ReuseJob != "" && msg.ReuseJob != last.Job {
 		return fmt.Sprintf("job %s has changed a folder that it names", msg.ReuseJob)
 	}
 	return ""
 }
 
-// otherSettings is like reasonToRun for the command line, the variables and the demands of a task,
-// which take further requests.
-func (j *Job) otherSettings(ctx context.Context, msg *api.Submit, task string) (string, error) {
-	r, err := j.farm.Conn.Do(ctx, &api.Call{Op: &api.Call_GetWork{GetWork: &api.GetWork{Task: task}}}, false)
+// compareSettings is like reasonToRun for the command line, the variables and the demands of a
+// task, which take further requests.
+func (j *Job) compareSettings(ctx context.Context, msg *api.Submit, taskID string) (string, error) {
+	r, err := j.farm.Conn.Do(ctx, &api.Call{Op: &api.Call_GetWork{GetWork: &api.GetWork{Task: taskID}}}, conn.ShortCall)
 	if err != nil {
 		return "", err
 	}
-	t, err := j.farm.TaskWithOptions(ctx, task)
+	task, err := j.farm.TaskWithOptions(ctx, taskID)
 	if err != nil {
 		return "", err
 	}
-	switch old := r.GetWork().GetWork(); {
-	case !slices.Equal(old.GetArgv(), msg.Work.Argv), !slices.Equal(old.GetDeclared(), msg.Work.Declared):
+	switch stored := r.GetWork().GetWork(); {
+	case !slices.Equal(stored.GetArgv(), msg.Work.Argv), !slices.Equal(stored.GetDeclared(), msg.Work.Declared):
 		return "its command line or its declared files differ", nil
-	case !slices.Equal(old.GetEnv(), msg.Work.Env):
+	case !slices.Equal(stored.GetEnv(), msg.Work.Env):
 		return "--env differs", nil
-	case demands(t.Options) != demands(msg):
+	case demands(task.Options) != demands(msg):
 		return "--cpus, --resource, --label or --use differs", nil
 	}
 	return "", nil

@@ -23,9 +23,9 @@ import (
 // inputs as a map, or "". It reads inputs only if there is a job that they could belong to, and
 // only up to the first difference.
 func FindRunning(ctx context.Context, farm record.Farm, m *describe.Map) (string, error) {
-	finder := NewJob(farm, &check.Plan{Map: m})
+	j := NewJob(farm, &check.Plan{Map: m})
 	for _, state := range []string{"open", "running"} { // in the order in which a job passes them
-		jobs, err := finder.similarJobs(ctx, state)
+		jobs, err := j.similarJobs(ctx, state)
 		if err != nil {
 			return "", err
 		}
@@ -62,14 +62,17 @@ func hasSameEarlierJobs(job record.Job, spec *api.JobSpec) bool {
 // for a new run of its earlier jobs. That happens if a user starts a pipeline again whose first
 // stage has ended. The map cannot continue such a job.
 func refuseSecondStage(ctx context.Context, farm record.Farm, m *describe.Map, job record.Job) error {
+	hasSameShape := len(job.From) > 0 && len(job.From) == len(m.Spec.From)
+	followsJob := slices.Contains(m.Spec.From, job.Id)
 	// A held job has lost its client, and starts no inputs.
-	if len(job.From) == 0 || len(job.From) != len(m.Spec.From) || job.Attendance == record.Held || slices.Contains(m.Spec.From, job.Id) {
+	if !hasSameShape || followsJob || job.Attendance == record.Held {
 		return nil
 	}
+	// The earlier jobs of both must run the same commands.
 	for i, id := range job.From {
-		old, oldErr := farm.Job(ctx, id)
-		now, err := farm.Job(ctx, m.Spec.From[i])
-		if oldErr != nil || err != nil || !slices.Equal(old.Spec.GetArgv(), now.Spec.GetArgv()) {
+		theirs, theirErr := farm.Job(ctx, id)
+		ours, err := farm.Job(ctx, m.Spec.From[i])
+		if theirErr != nil || err != nil || !slices.Equal(theirs.Spec.GetArgv(), ours.Spec.GetArgv()) {
 			return nil //nolint:nilerr // the map itself reports an error
 		}
 	}
@@ -78,10 +81,11 @@ func refuseSecondStage(ctx context.Context, farm record.Farm, m *describe.Map, j
 		return err
 	}
 	// Compare the running job with a copy of the map that has the job's ID.
-	own := *plan.Map
-	own.ID, plan.Map = job.Id, &own
+	copied := *plan.Map
+	copied.ID = job.Id
+	plan.Map = &copied
 	j := &Job{farm: farm, plan: plan, opened: job}
-	if err := j.checkReceived(ctx); err != nil {
+	if err := j.loadReceived(ctx); err != nil {
 		return err
 	}
 	if same, err := j.hasSameInputs(ctx); !same {
@@ -94,7 +98,8 @@ func refuseSecondStage(ctx context.Context, farm record.Farm, m *describe.Map, j
 // repeatsJob reports whether a map is the repetition of a job. ErrConflict also means that it is
 // not.
 func repeatsJob(ctx context.Context, farm record.Farm, m describe.Map, job record.Job) (bool, error) {
-	m.ID, m.InputFiles = job.Id, nil // the check would read all inputs for their files
+	m.ID = job.Id
+	m.InputFiles = nil // the check would read all inputs for their files
 	plan, err := check.Description(ctx, farm, &m)
 	if err != nil {
 		return false, err
@@ -109,7 +114,8 @@ func repeatsJob(ctx context.Context, farm record.Farm, m describe.Map, job recor
 	if job.Attendance != record.Held {
 		return true, nil
 	}
-	// A held job writes nothing, so it need not be in the way of a user who has edited a file.
+	// A held job has lost its client, and writes nothing. So if the user has edited a file, the map
+	// does not continue that job, and a new one can begin.
 	if err := j.Arrive(ctx); err != nil {
 		return false, err
 	}
@@ -123,19 +129,19 @@ func repeatsJob(ctx context.Context, farm record.Farm, m describe.Map, job recor
 func (j *Job) hasSameInputs(ctx context.Context) (same bool, err error) {
 	next, stop := iter.Pull2(j.plan.Inputs)
 	defer stop()
-	var count uint64
+	var consumed uint64 // number of the map's inputs that next has returned
 	for task, err := range j.lastTasks(ctx) {
 		if err != nil {
 			return false, err
 		}
-		if count == 0 {
+		if consumed == 0 { // the first task stands for the settings of the whole job
 			if same, err := j.hasSameSettings(ctx, j.plan.ID, task.Id); !same {
 				return false, err
 			}
 		}
 		// The job can have gaps, so skip the map's inputs up to the position of this task.
 		var input json.RawMessage
-		for ; count <= task.position; count++ {
+		for ; consumed <= task.position; consumed++ {
 			var more bool
 			if input, err, more = next(); !more || err != nil {
 				return false, nil // the map itself reports a bad input
@@ -145,9 +151,11 @@ func (j *Job) hasSameInputs(ctx context.Context) (same bool, err error) {
 			return false, nil
 		}
 	}
-	// An open job has not received all inputs, so the map can have more.
-	if count == 0 || j.opened.State == "open" {
-		return count > 0, nil
+	if consumed == 0 {
+		return false, nil
+	}
+	if j.opened.State == "open" { // the job has not received all inputs, so the map can have more
+		return true, nil
 	}
 	_, _, more := next()
 	return !more, nil

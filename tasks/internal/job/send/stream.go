@@ -13,14 +13,16 @@ import (
 // Stream submits the inputs of a job while its results are read. It is the read.Tasks of such a
 // map.
 //
-//		feed ── inputs ─▶ batcher ── tasks ─▶ window ── Next ─▶ stage read
-//		                     ▲                   │
-//		                     └────── pace ───────┘
+//	feed ── inputs ─▶ batcher ── tasks ─▶ window ── Next ─▶ read.Reader
+//	                     ▲                   │
+//	                     └────── pace ───────┘
 //
-//	  - The feed ranges over the inputs on a goroutine of its own, because that can block.
-//	  - The batcher, on another one, first takes the batches that the job already has. It then cuts the other inputs into
-//	    batches, and submits them while pace allows it. After the last one it seals the job.
-//	  - The window runs on the goroutine that calls Next. It awaits the oldest tasks, and returns them in order.
+// Each of the three parts has a goroutine:
+//
+//   - The feed ranges over the inputs, which can block.
+//   - The batcher first takes the batches that the job already has. It then cuts the other inputs
+//     into batches, and submits them while pace allows it. After the last one it seals the job.
+//   - The window runs in the caller of Next. It awaits the oldest tasks, and returns them in order.
 //
 // Each result that arrives adjusts the pace. Two further goroutines do that when workers join, and
 // when tasks end that the window does not await yet.
@@ -31,7 +33,7 @@ type Stream struct {
 	stop     context.CancelFunc
 	running  sync.WaitGroup
 	allTaken chan struct{} // closed when all results have been taken
-	sent     chan error    // gets the error of the batcher, or nil after it has sealed the job
+	sendErr  chan error    // gets the error of the batcher, or nil after it has sealed the job
 	finished bool
 }
 
@@ -53,8 +55,8 @@ func (j *Job) Results(ctx context.Context, progress *Progress) (Source, error) {
 	if _, err := b.pace.countSlots(ctx); err != nil {
 		return nil, err
 	}
-	b.pace.awaitResults()
-	s := &Stream{batcher: b, window: newWindow(b.pace), allTaken: make(chan struct{}), sent: make(chan error, 1)}
+	b.pace.startFlow()
+	s := &Stream{batcher: b, window: newWindow(b.pace), allTaken: make(chan struct{}), sendErr: make(chan error, 1)}
 	ctx, s.stop = context.WithCancel(ctx)
 	s.running.Go(func() { b.pace.followSlots(ctx) })
 	s.running.Go(func() { b.pace.followJob(ctx) })
@@ -64,7 +66,7 @@ func (j *Job) Results(ctx context.Context, progress *Progress) (Source, error) {
 		if err == nil {
 			err = s.seal(ctx)
 		}
-		s.sent <- err
+		s.sendErr <- err
 	})
 	return s, nil
 }
@@ -77,7 +79,7 @@ func (s *Stream) submit(ctx context.Context) error {
 	}
 	b.timer = time.NewTimer(maxBatchWait)
 	defer b.timer.Stop()
-	return b.sendAll(ctx, streaming{b, s.window})
+	return b.sendAll(ctx, streamOutlet{batcher: b, window: s.window})
 }
 
 // sealInterval is the pause between attempts to seal a job while the farm may not have received all
@@ -87,14 +89,14 @@ const sealInterval = 100 * time.Millisecond
 // seal seals the job as soon as all tasks are submitted. The farm refuses while it has not received
 // all tasks; when all results have arrived, it has.
 func (s *Stream) seal(ctx context.Context) error {
-	for last := false; ; {
+	for isLastTry := false; ; {
 		_, err := s.batcher.seal(ctx)
-		if last || !errors.Is(err, conn.ErrConflict) {
+		if isLastTry || !errors.Is(err, conn.ErrConflict) {
 			return err
 		}
 		select {
 		case <-s.allTaken:
-			last = true
+			isLastTry = true
 		case <-time.After(sealInterval):
 		case <-ctx.Done():
 			return conn.ContextError(ctx)
@@ -111,7 +113,7 @@ func (s *Stream) Next(ctx context.Context, first uint64) (read.Task, error) {
 	}
 	close(s.allTaken)
 	select {
-	case err = <-s.sent:
+	case err = <-s.sendErr:
 	case <-ctx.Done():
 		err = conn.ContextError(ctx)
 	}

@@ -8,44 +8,44 @@ import (
 	"farm/tasks/internal/job/record"
 )
 
-// streaming is the outlet of a map that reads its results. It submits as far ahead of them as flow
-// allows.
-type streaming struct {
+// streamOutlet is the outlet of a map that reads its results. It submits as far ahead of them as
+// flow allows.
+type streamOutlet struct {
 	*batcher
 	window *window
 }
 
-func (s streaming) await(ctx context.Context) error { return s.pace.flow.wait(ctx) }
+func (s streamOutlet) await(ctx context.Context) error { return s.pace.flow.wait(ctx) }
 
 // add submits the current batch. If the client can await its result at once, the submission is
 // answered with the result, and otherwise when the task is durable. The farm answers the batch of
 // an existing task with that task.
-func (s streaming) add(ctx context.Context) error {
-	if s.continuing {
+func (s streamOutlet) add(ctx context.Context) error {
+	if s.continuing { // continueJob calls add without await
 		if err := s.await(ctx); err != nil {
 			return err
 		}
 		s.pace.learnFromExisting(len(s.batch))
 	}
-	if s.refused.Load() {
+	if s.stoppedByFarm.Load() {
 		return record.ErrStopped
 	}
 	task := s.newMapTask()
-	awaitsResult := s.pace.flow.add(task.size)
+	awaitsResult := s.pace.flow.add(task.inputBytes)
 	msg, err := s.request(ctx, awaitsResult)
 	if err != nil {
 		return err
 	}
-	then := s.window.onResult(task)
+	onAnswer := s.window.onResult(task)
 	if !awaitsResult {
 		task.acked = make(chan error, 1) // requestResult asks for the result later
-		then = func(_ *api.Reply, err error) { task.acked <- err }
+		onAnswer = func(_ *api.Reply, err error) { task.acked <- err }
 	}
 	call, err := s.farm.Conn.Start(ctx, conn.SubmitCall(ctx, msg), awaitsResult, func(r *api.Reply, err error) {
-		if s.refusedAsStopped(err) && !awaitsResult {
+		if s.recordIfStopped(err) && !awaitsResult {
 			err = nil // the reader must first get the earlier results, and ends with them
 		}
-		then(r, err)
+		onAnswer(r, err)
 	})
 	if err != nil {
 		return err
@@ -58,41 +58,41 @@ func (s streaming) add(ctx context.Context) error {
 	return nil
 }
 
-func (streaming) flush(context.Context) error { return nil }
+func (streamOutlet) flush(context.Context) error { return nil }
 
-// handing is the outlet of a detached map, and of a stage of a pipeline. At most maxWindow of its
-// submissions wait for answers. Each one takes a token from the channel, and its answer puts a new
-// one back: nil, or the error of the submission.
-type handing struct {
+// handOverOutlet is the outlet of a detached map, and of a stage of a pipeline. At most maxWindow
+// of its submissions wait for answers. Each one takes a token from the channel, and its answer puts
+// a new one back: nil, or the error of the submission.
+type handOverOutlet struct {
 	*batcher
 	tokens chan error
 }
 
-func newHanding(b *batcher) handing {
-	h := handing{b, make(chan error, maxWindow)}
+func newHandOverOutlet(b *batcher) handOverOutlet {
+	h := handOverOutlet{batcher: b, tokens: make(chan error, maxWindow)}
 	for range maxWindow {
 		h.tokens <- nil
 	}
 	return h
 }
 
-func (handing) await(context.Context) error { return nil }
+func (handOverOutlet) await(context.Context) error { return nil }
 
 // add submits the current batch when it gets a token, and lets later batches grow.
-func (h handing) add(ctx context.Context) error {
+func (h handOverOutlet) add(ctx context.Context) error {
 	if err := takeToken(ctx, h.tokens); err != nil {
 		return err
 	}
-	msg, err := h.request(ctx, false)
+	msg, err := h.request(ctx, ackOnly)
 	if err != nil {
 		return err
 	}
 	n := int64(len(h.batch))
-	_, err = h.farm.Conn.Start(ctx, conn.SubmitCall(ctx, msg), false, func(_ *api.Reply, err error) {
+	_, err = h.farm.Conn.Start(ctx, conn.SubmitCall(ctx, msg), conn.ShortCall, func(_ *api.Reply, err error) {
 		if err == nil {
 			h.countAccepted(n)
 		}
-		if h.refusedAsStopped(err) {
+		if h.recordIfStopped(err) {
 			err = nil // the job still needs the earlier submissions
 		}
 		h.tokens <- err
@@ -101,7 +101,7 @@ func (h handing) add(ctx context.Context) error {
 		return err
 	}
 	h.nextBatch()
-	h.pace.growBlindly(h.tasks)
+	h.pace.growWithoutResults(h.tasks)
 	return nil
 }
 
@@ -113,7 +113,7 @@ func (b *batcher) countAccepted(inputs int64) {
 }
 
 // flush waits until the farm has accepted all tasks.
-func (h handing) flush(ctx context.Context) error {
+func (h handOverOutlet) flush(ctx context.Context) error {
 	for range maxWindow {
 		if err := takeToken(ctx, h.tokens); err != nil {
 			return err

@@ -27,23 +27,23 @@ type window struct {
 	sent chan *mapTask // submitted tasks; closed after the last one
 
 	// Only the goroutine that calls next uses these fields.
-	drained bool // sent is closed and empty
-	awaited []*mapTask
-	current *mapTask // the task that next has returned last, or nil
+	drained bool       // sent is closed and empty
+	awaited []*mapTask // tasks whose results are requested, the oldest first
+	current *mapTask   // the task that next has returned last, or nil
 }
 
 // mapTask is one submitted task of a map, with one batch of inputs.
 type mapTask struct {
 	id          string
-	first       uint64
-	n           int // number of inputs
-	size        int
+	first       uint64 // position of the first input
+	inputCount  int
+	inputBytes  int
 	inputs      []json.RawMessage // only with Map.KeepInputs
 	isRemainder bool              // it has the later inputs of a divided task
 	counted     bool              // all its inputs count as done
 	acked       chan error        // receives the answer to a submission that did not ask for the result; nil otherwise
-	done        chan mapTaskEnd
-	call        *conn.Call // call that waits for the result; nil before it is made
+	done        chan mapTaskEnd   // receives the answer to call
+	call        *conn.Call        // call that waits for the result; nil before it is made
 }
 
 type mapTaskEnd struct {
@@ -65,6 +65,7 @@ func (w *window) next(ctx context.Context, first uint64) (read.Task, error) {
 		return read.Task{}, err
 	}
 	for !w.drained || len(w.awaited) > 0 {
+		// A channel that stays nil takes no part in the select.
 		var further <-chan *mapTask
 		if !w.drained && len(w.awaited) < w.flow.maxAwaited {
 			further = w.sent
@@ -99,13 +100,15 @@ func (w *window) next(ctx context.Context, first uint64) (read.Task, error) {
 
 // takeOldest returns the oldest task, which has ended, with its whole result.
 func (w *window) takeOldest(ctx context.Context, end mapTaskEnd) (read.Task, error) {
-	w.current, w.awaited = w.awaited[0], w.awaited[1:]
+	w.current = w.awaited[0]
+	w.awaited = w.awaited[1:]
 	if end.err != nil {
 		return read.Task{}, end.err
 	}
 	if end.task == nil {
 		return read.Task{}, fmt.Errorf("%w: the farm has answered without task %s", conn.ErrNotFound, w.current.id)
 	}
+	// With KeepInputs, the result of a command has its standard error, which must be complete.
 	if w.plan.KeepInputs && end.task.StderrCut && end.task.Whole != nil {
 		if err := w.farm.ReadWholeOutput(ctx, end.task); err != nil {
 			return read.Task{}, err
@@ -123,15 +126,20 @@ func (w *window) leaveCurrent(ctx context.Context, position uint64) error {
 		return nil
 	}
 	w.current = nil
-	switch n := int(position - task.first); {
-	case n > task.n:
-		return fmt.Errorf("%w: task %s has %d inputs, not %d; give each map its own ID", conn.ErrConflict, task.id, n, task.n)
-	case n < task.n: // farm has divided the task, and its next part begins at position
-		remainder := &mapTask{id: record.TaskID(w.plan.ID, position), first: position, n: task.n - n, size: task.size, inputs: task.inputs[min(n, len(task.inputs)):], isRemainder: true, counted: task.counted, done: task.done}
+	switch taken := int(position - task.first); {
+	case taken > task.inputCount:
+		return fmt.Errorf("%w: task %s has %d inputs, not %d; give each map its own ID", conn.ErrConflict, task.id, taken, task.inputCount)
+	case taken < task.inputCount: // farm has divided the task, and its next part begins at position
+		remainder := &mapTask{
+			id: record.TaskID(w.plan.ID, position), first: position, isRemainder: true,
+			inputCount: task.inputCount - taken, inputs: task.inputs[min(taken, len(task.inputs)):],
+			inputBytes: task.inputBytes, // flow counts the whole task until its last part is read
+			counted:    task.counted, done: task.done,
+		}
 		w.awaited = slices.Insert(w.awaited, 0, remainder)
 		return w.requestResult(ctx, remainder)
 	}
-	w.flow.remove(task.size)
+	w.flow.remove(task.inputBytes)
 	return nil
 }
 
@@ -153,7 +161,7 @@ func (w *window) requestResult(ctx context.Context, task *mapTask) error {
 	}
 	var err error
 	wait := &api.Wait{Id: task.id, Timeout: int64(record.WaitRound)}
-	task.call, err = w.farm.Conn.Start(ctx, &api.Call{Op: &api.Call_Wait{Wait: wait}}, true, w.onResult(task))
+	task.call, err = w.farm.Conn.Start(ctx, &api.Call{Op: &api.Call_Wait{Wait: wait}}, conn.LongCall, w.onResult(task))
 	return err
 }
 
@@ -161,14 +169,14 @@ func (w *window) requestResult(ctx context.Context, task *mapTask) error {
 func (w *window) onResult(task *mapTask) func(*api.Reply, error) {
 	return func(r *api.Reply, err error) {
 		if err != nil {
-			task.done <- mapTaskEnd{nil, err}
+			task.done <- mapTaskEnd{err: err}
 			return
 		}
 		w.countDone(task, len(r.GetTask().GetResults()))
 		if !task.isRemainder {
-			w.learnFromResult(r.GetTask(), task.n)
+			w.learnFromResult(r.GetTask(), task.inputCount)
 		}
-		task.done <- mapTaskEnd{r.GetTask(), nil}
+		task.done <- mapTaskEnd{task: r.GetTask()}
 	}
 }
 
@@ -178,10 +186,11 @@ func (w *window) onResult(task *mapTask) func(*api.Reply, error) {
 func (w *window) countDone(task *mapTask, results int) {
 	switch {
 	case task.counted:
-	case results > 0 && results < task.n:
+		return
+	case results > 0 && results < task.inputCount:
 		w.progress.completed.Add(int64(results))
 	default:
-		w.progress.completed.Add(int64(task.n))
+		w.progress.completed.Add(int64(task.inputCount))
 		task.counted = true
 	}
 }
