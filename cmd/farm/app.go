@@ -24,6 +24,11 @@ import (
 	"farm/tasks"
 )
 
+// This file runs a command line. newCLI builds the tree of commands, prepare wraps the action of
+// each command in the checks that all commands share, and exitCode turns the resulting error into
+// the exit code. A verb is the name of a command, and a path is the list of verbs that leads to a
+// command, such as "task show".
+
 // app is the command line of one process.
 type app struct {
 	io   *console.Streams
@@ -33,10 +38,11 @@ type app struct {
 // run executes a command line and returns its exit code.
 func (a *app) run(ctx context.Context, args []string) int {
 	args = loginFlagsFirst(args)
-	c := a.cli(args)
-	err := c.RunContext(ctx, cmdline.SeparateNumbers(c, helpOfSubcommand(c, args)))
-	if lost := context.Cause(ctx); errors.Is(lost, console.ErrOutput) {
-		err = lost // the failed write is the reason for every other error
+	root := a.newCLI(args)
+	parsable := cmdline.SeparateNumbers(root, helpOfSubcommand(root, args))
+	err := root.RunContext(ctx, parsable)
+	if cause := context.Cause(ctx); errors.Is(cause, console.ErrOutput) {
+		err = cause // the failed write is the reason for every other error
 	}
 	code := exitCode(ctx, err)
 	if err != nil && !errors.Is(err, cmdline.ErrSilent) && code != cmdline.ExitNoReader {
@@ -49,14 +55,14 @@ func (a *app) run(ctx context.Context, args []string) int {
 func (a *app) printError(code int, err error) {
 	panicked, isBug := errors.AsType[*problem.BugError](err)
 	// A ReplayError refuses a repeated step or loop that no longer fits its namespaces.
-	refusal, isOfScript := errors.AsType[*tasks.ReplayError](err)
+	refusal, isReplay := errors.AsType[*tasks.ReplayError](err)
 	switch {
 	case code == cmdline.ExitInterrupted:
 		a.io.Message("interrupted")
 	case isBug:
 		fmt.Fprintln(a.io.Err, panicked.Report())
 		a.io.Message("%s. %s", err, panicked.Remedy())
-	case isOfScript:
+	case isReplay:
 		a.io.Message("%s", refusal.Err)
 		for _, line := range refusal.Advice() {
 			a.io.Message("%s", line)
@@ -72,48 +78,54 @@ func exitCode(ctx context.Context, err error) int {
 	var unknownTopic cli.ExitCoder // package cli returns it for "farm help" with an unknown verb
 	var task *tasks.TaskError
 	var panicked *problem.BugError
-	is := func(targets ...error) bool {
-		for _, t := range targets {
-			if errors.Is(err, t) {
-				return true
-			}
-		}
-		return false
-	}
 	switch {
 	case err == nil:
 		return cmdline.ExitDone
-	case errors.Is(context.Cause(ctx), cmdline.ErrInterrupted), is(cmdline.ErrTerminated):
+	case errors.Is(context.Cause(ctx), cmdline.ErrInterrupted), errors.Is(err, cmdline.ErrTerminated):
 		return cmdline.ExitInterrupted
 	case errors.Is(err, console.ErrOutput) && errors.Is(err, syscall.EPIPE):
 		return cmdline.ExitNoReader
 	case errors.As(err, &panicked):
 		return problem.BugExitCode
-	case errors.As(err, &wrong), errors.As(err, &unknownTopic), is(tasks.ErrInvalid, console.ErrTemplate, replica.ErrConfig, replica.ErrNodeID):
+	case errors.As(err, &wrong), errors.As(err, &unknownTopic),
+		isAny(err, tasks.ErrInvalid, console.ErrTemplate, replica.ErrConfig, replica.ErrNodeID):
 		return cmdline.ExitUsage
 	case errors.As(err, &task):
-		if task.Kind == "not-allowed" || task.Kind == "limit" || task.Kind == "conflict" || task.Kind == "denied" {
+		switch task.Kind {
+		case "not-allowed", "limit", "conflict", "denied":
 			return cmdline.ExitRefused
 		}
 		return cmdline.ExitFailed
-	case is(tasks.ErrUnavailable, tasks.ErrTimeout, replica.ErrJoin, localfarm.ErrNotRunning):
+	case isAny(err, tasks.ErrUnavailable, tasks.ErrTimeout, replica.ErrJoin, localfarm.ErrNotRunning):
 		return cmdline.ExitUnreachable
-	case is(tasks.ErrDenied, tasks.ErrLimit, tasks.ErrConflict, errors.ErrUnsupported, replica.ErrDataInUse, replica.ErrLimits, replica.ErrRecover, replica.ErrSalvage, replica.ErrRemoved, replica.ErrOutdated, replica.ErrNewerFormat, localfarm.ErrInUse, localfarm.ErrNodes, localfarm.ErrPort,
-		namespace.ErrNotExport, namespace.ErrNewerExport, namespace.ErrCorrupt), isRefusal(err):
+	case isRefusal(err):
 		return cmdline.ExitRefused
 	}
 	return cmdline.ExitFailed
 }
 
-// isRefusal reports whether err is of a type that means a refusal.
+// isRefusal reports whether err means that a limit, a conflict or a missing permission has stopped
+// the command.
 func isRefusal(err error) bool {
 	var notAllowed *namespace.NotAllowedError
 	var limit *namespace.LimitError
-	return errors.As(err, &notAllowed) || errors.As(err, &limit)
+	return isAny(err,
+		tasks.ErrDenied, tasks.ErrLimit, tasks.ErrConflict, errors.ErrUnsupported,
+		replica.ErrDataInUse, replica.ErrLimits, replica.ErrRecover, replica.ErrSalvage,
+		replica.ErrRemoved, replica.ErrOutdated, replica.ErrNewerFormat,
+		localfarm.ErrInUse, localfarm.ErrNodes, localfarm.ErrPort,
+		namespace.ErrNotExport, namespace.ErrNewerExport, namespace.ErrCorrupt,
+	) || errors.As(err, &notAllowed) || errors.As(err, &limit)
 }
 
-// cli returns the complete command line with all verbs.
-func (a *app) cli(args []string) *cli.App {
+// isAny reports whether err matches one of the targets.
+func isAny(err error, targets ...error) bool {
+	return slices.ContainsFunc(targets, func(target error) bool { return errors.Is(err, target) })
+}
+
+// newCLI returns the tree of all commands. args is the command line, or nil if the tree only serves
+// the manual or the completion.
+func (a *app) newCLI(args []string) *cli.App {
 	c := &cli.App{
 		Name:            "farm",
 		Usage:           "run tasks, Go contexts and durable objects on many machines, even if some die",
@@ -142,7 +154,7 @@ func (a *app) cli(args []string) *cli.App {
 			return usage.Errorf("%v (flags go after the verb: farm VERB [flags] [args])", err)
 		},
 	}
-	c.Writer = &helpWriter{a.io.Out, a.io, c, args}
+	c.Writer = &helpWriter{Writer: a.io.Out, streams: a.io, app: c, args: args}
 	needed := c.Commands
 	if len(args) > 1 && c.Command(args[1]) != nil { // no other command can run or show its help
 		needed = []*cli.Command{c.Command(args[1])}
@@ -170,17 +182,25 @@ func (a *app) prepare(parent string, cmd *cli.Command, args []string) {
 	}
 	// Otherwise package cli would treat a namespace called "help" as a command.
 	cmd.HideHelpCommand = true
-	if !cmd.SkipFlagParsing {
-		// own means that --timeout after the verb limits the whole command.
-		own := takesTimeout(cmd) || path == "login"
-		if own {
-			cmd.Flags = append(cmd.Flags, timeoutFlag())
-		}
-		cmd.Action = refuseLateFlags(path, args, a.markReading(path, a.markSubjects(path, a.withTemplate(path, withTimeLimit(path, own, cmd.Action)))))
-		if path != "node" && path != "worker" { // they submit no work
-			cmd.Action = refuseWrongEngine(cmd.Action)
-		}
+	if cmd.SkipFlagParsing {
+		return
 	}
+	// The whole command can be limited by --timeout after the verb, unless the verb has its own
+	// flag of that name. login connects to a farm too, although it has no --addr.
+	timeoutAfterVerb := needsTimeoutFlag(cmd) || path == "login"
+	if timeoutAfterVerb {
+		cmd.Flags = append(cmd.Flags, timeoutFlag())
+	}
+	// The last wrapper runs first.
+	action := withTimeLimit(path, timeoutAfterVerb, cmd.Action)
+	action = a.withTemplate(path, action)
+	action = a.withSubjects(path, action)
+	action = a.withOnlyReads(path, action)
+	action = refuseLateFlags(path, args, action)
+	if path != "node" && path != "worker" { // they submit no work
+		action = refuseWrongEngine(action)
+	}
+	cmd.Action = action
 }
 
 // refuseWrongEngine ends a command with a wrong FARM_ENGINE before it reads input or starts a farm.
@@ -216,17 +236,18 @@ func (a *app) withTemplate(path string, next cli.ActionFunc) cli.ActionFunc {
 // argument, so it would treat a later flag as an argument, and the flag would have no
 // effect. Negative numbers and "-" for standard input are valid arguments. After "--" every
 // argument is valid.
-func refuseLateFlags(path string, raw []string, next cli.ActionFunc) cli.ActionFunc {
+func refuseLateFlags(path string, commandLine []string, next cli.ActionFunc) cli.ActionFunc {
 	return func(c *cli.Context) error {
 		args := c.Args().Slice()
-		if i := len(raw) - len(args) - 1; i >= 0 && raw[i] == "--" {
+		if beforeArgs := len(commandLine) - len(args) - 1; beforeArgs >= 0 && commandLine[beforeArgs] == "--" {
 			return next(c)
 		}
 		if path == "submit" || path == "cron add" { // the rest belongs to a program or command
 			args, _ = work.SplitArgs(args)
 		}
 		for _, arg := range args {
-			if len(arg) > 1 && arg[0] == '-' && (arg[1] < '0' || arg[1] > '9') {
+			looksLikeFlag := len(arg) > 1 && arg[0] == '-' && (arg[1] < '0' || arg[1] > '9')
+			if looksLikeFlag {
 				if path == "submit" && work.IsFolder(args[0]) {
 					return usage.Errorf("submit: %q comes after the folder; farm's flags go before it, and those of the program after --", arg)
 				}
@@ -246,9 +267,9 @@ var readingVerbs = []string{
 	"token create", "token list", "token remove", "token hand-over", "token authority", "audit", "secure", "rotate",
 }
 
-// markReading returns next, and for readingVerbs an action that first sets OnlyReads, so that the
-// connector creates no farm.
-func (a *app) markReading(path string, next cli.ActionFunc) cli.ActionFunc {
+// withOnlyReads wraps the action of one of the readingVerbs, so that the connector creates no farm.
+// It returns other actions unchanged.
+func (a *app) withOnlyReads(path string, next cli.ActionFunc) cli.ActionFunc {
 	if !slices.Contains(readingVerbs, path) {
 		return next
 	}
@@ -258,9 +279,10 @@ func (a *app) markReading(path string, next cli.ActionFunc) cli.ActionFunc {
 	}
 }
 
-// markSubjects returns an action that first tells the connector which jobs the command names. The
-// connector then leaves these jobs out of its message about held jobs.
-func (a *app) markSubjects(path string, next cli.ActionFunc) cli.ActionFunc {
+// withSubjects returns an action that first tells the connector which jobs the command names. The
+// connector warns of the paused ("held") jobs of a temporary local farm, and leaves the named jobs
+// out, because the command deals with them itself.
+func (a *app) withSubjects(path string, next cli.ActionFunc) cli.ActionFunc {
 	return func(c *cli.Context) error {
 		a.farm.Subjects = []string{c.String("id")}
 		// "job failures" and "job retry" would not tell the user themselves that a job stays held.
@@ -275,7 +297,8 @@ func (a *app) markSubjects(path string, next cli.ActionFunc) cli.ActionFunc {
 // the parser expects it.
 func loginFlagsFirst(args []string) []string {
 	if len(args) > 3 && args[1] == "login" && !strings.HasPrefix(args[2], "-") {
-		return slices.Concat(args[:2], args[3:], args[2:3])
+		address, flags := args[2], args[3:]
+		return slices.Concat(args[:2], flags, []string{address})
 	}
 	return args
 }

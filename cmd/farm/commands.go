@@ -39,8 +39,8 @@ var groups = []struct{ title, commands string }{
 // commands returns the commands of all packages in the order of groups. Those without a group come
 // last.
 func (a *app) commands() (sorted []*cli.Command) {
-	tree := func() *cli.App { return a.cli(nil) }
-	all := slices.Concat(
+	tree := func() *cli.App { return a.newCLI(nil) }
+	remaining := slices.Concat(
 		task.Commands(a.io, a.farm),
 		job.Commands(a.io, a.farm),
 		repl.Commands(a.io, a.farm),
@@ -59,13 +59,13 @@ func (a *app) commands() (sorted []*cli.Command) {
 		manual.Commands(a.io, tree),
 		completion.Commands(a.io, a.farm, tree),
 		[]*cli.Command{a.versionCommand()})
-	for _, g := range groups {
-		for name := range strings.FieldsSeq(g.commands) {
-			i := slices.IndexFunc(all, func(c *cli.Command) bool { return c.Name == name })
-			all[i].Category = g.title
-			sorted = append(sorted, all[i])
-			all = slices.Delete(all, i, i+1)
+	for _, group := range groups {
+		for name := range strings.FieldsSeq(group.commands) {
+			i := slices.IndexFunc(remaining, func(c *cli.Command) bool { return c.Name == name })
+			remaining[i].Category = group.title
+			sorted = append(sorted, remaining[i])
+			remaining = slices.Delete(remaining, i, i+1)
 		}
 	}
-	return append(sorted, all...)
+	return append(sorted, remaining...)
 }

@@ -19,7 +19,7 @@ import (
 )
 
 // allCommands returns the commands that can follow "farm".
-func allCommands() []*cli.Command { return (&app{io: &console.Streams{}}).cli(nil).Commands }
+func allCommands() []*cli.Command { return (&app{io: &console.Streams{}}).newCLI(nil).Commands }
 
 // verbsByPath returns the visible verbs that do something, by their path.
 func verbsByPath(commands []*cli.Command, path string) map[string]*cli.Command {
@@ -120,7 +120,7 @@ func TestExamplesOfVerbs(t *testing.T) {
 func readExample(t *testing.T, path, line string, args []string) {
 	a := fakeApp(t, nil, &console.Streams{Out: &bytes.Buffer{}, Err: &bytes.Buffer{}})
 	all := loginFlagsFirst(append([]string{"farm"}, args...))
-	c := a.cli(all)
+	c := a.newCLI(all)
 	ran := false
 	verbsByPath(c.Commands, "")[path].Action = func(*cli.Context) error { ran = true; return nil }
 	if err := c.RunContext(t.Context(), all); err != nil || !ran {

@@ -34,8 +34,12 @@ type helpWriter struct {
 // itself.
 func (h *helpWriter) print(subject any) {
 	pages := manual.Pages(h.app)
-	page := pages[max(0, slices.IndexFunc(pages, func(p manual.Page) bool { return p.Command == subject }))]
-	if len(h.args) == 1 || slices.Contains(h.args, "-h") {
+	page := pages[0] // farm itself
+	if i := slices.IndexFunc(pages, func(p manual.Page) bool { return p.Command == subject }); i >= 0 {
+		page = pages[i]
+	}
+	wantsShortHelp := len(h.args) == 1 || slices.Contains(h.args, "-h")
+	if wantsShortHelp {
 		manual.Print(h.streams, page.Short())
 	} else {
 		manual.Print(h.streams, page.Full())
@@ -44,11 +48,16 @@ func (h *helpWriter) print(subject any) {
 
 // helpOfSubcommand turns "farm help ns export" into "farm ns --help export", because the help of
 // the library reads only one word. It returns other command lines unchanged.
-func helpOfSubcommand(c *cli.App, args []string) []string {
-	if len(args) > 3 && slices.Contains([]string{"help", "h", "--help", "-h"}, args[1]) && !strings.HasPrefix(args[3], "-") {
-		if noun := c.Command(args[2]); noun != nil && len(noun.Subcommands) > 0 {
-			return []string{args[0], args[2], "--help", args[3]}
-		}
+func helpOfSubcommand(root *cli.App, args []string) []string {
+	if len(args) < 4 {
+		return args
+	}
+	program, help, noun, verb := args[0], args[1], args[2], args[3]
+	if !slices.Contains([]string{"help", "h", "--help", "-h"}, help) || strings.HasPrefix(verb, "-") {
+		return args
+	}
+	if cmd := root.Command(noun); cmd != nil && len(cmd.Subcommands) > 0 {
+		return []string{program, noun, "--help", verb}
 	}
 	return args
 }

@@ -22,7 +22,7 @@ const (
 
 // visiblePages returns the pages of farm itself and of all visible commands.
 func visiblePages() []manual.Page {
-	pages := manual.Pages((&app{io: &console.Streams{}}).cli(nil))
+	pages := manual.Pages((&app{io: &console.Streams{}}).newCLI(nil))
 	return slices.DeleteFunc(pages, func(p manual.Page) bool { return p.Command.Hidden })
 }
 

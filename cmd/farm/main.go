@@ -42,11 +42,13 @@ func main() {
 	// its job or stop its nodes.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 	streams := console.Standard()
-	a := &app{streams, connect.New(streams)}
+	a := &app{io: streams, farm: connect.New(streams)}
 	a.io.ReportFailedWrites(cancel)
 	go func() {
-		followSignals(ctx, cancel, signals, a.io.PassInterrupt)
+		// This returns at a second signal, which ends the process at once.
+		watchSignals(ctx, cancel, signals, a.io.PassInterrupt)
 		os.Exit(cmdline.ExitInterrupted) // nodes that this process started end with it
 	}()
+	// Unlike a command in a test, this command owns its process and may change it.
 	os.Exit(a.run(context.WithValue(ctx, node.OwnProcess{}, true), os.Args))
 }

@@ -14,21 +14,21 @@ import (
 // group.
 const sameSignalWithin = 250 * time.Millisecond
 
-// followSignals cancels ctx at the first signal, and returns at a signal that comes while the
+// watchSignals cancels ctx at the first signal, and returns at a signal that comes while the
 // command is already ending. It skips the signals that the command handles itself.
-func followSignals(ctx context.Context, cancel context.CancelCauseFunc, signals <-chan os.Signal, handled func(os.Signal) bool) {
-	var first time.Time
-	for s := range signals {
+func watchSignals(ctx context.Context, cancel context.CancelCauseFunc, signals <-chan os.Signal, handled func(os.Signal) bool) {
+	var cancelledAt time.Time
+	for sig := range signals {
 		switch {
-		case handled(s), time.Since(first) < sameSignalWithin:
+		case handled(sig), time.Since(cancelledAt) < sameSignalWithin:
 			continue
 		case ctx.Err() != nil:
 			return
-		case s == syscall.SIGTERM:
+		case sig == syscall.SIGTERM:
 			cancel(cmdline.ErrTerminated)
 		default:
 			cancel(cmdline.ErrInterrupted)
 		}
-		first = time.Now()
+		cancelledAt = time.Now()
 	}
 }

@@ -22,7 +22,7 @@ func TestCopyOfASignalLetsTheCommandCleanUp(t *testing.T) {
 			defer close(signals)
 			var exited atomic.Bool
 			go func() {
-				followSignals(ctx, cancel, signals, func(os.Signal) bool { return false })
+				watchSignals(ctx, cancel, signals, func(os.Signal) bool { return false })
 				exited.Store(true)
 			}()
 			signals <- s

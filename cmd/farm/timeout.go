@@ -16,8 +16,12 @@ import (
 	"farm/tasks"
 )
 
-// timeoutFlag returns the flag that limits the time of a whole command. A verb whose own
-// --timeout limits an attempt takes this flag only before the verb.
+// The time of a whole command is limited by the first of these that is set: --timeout after the
+// verb, --timeout before the verb, and FARM_TIMEOUT. Some verbs have a --timeout of their own,
+// which limits something else, such as an attempt. The parameter timeoutAfterVerb is false for
+// those.
+
+// timeoutFlag returns the flag that limits the time of a whole command.
 func timeoutFlag() *cmdline.Duration {
 	return cmdline.DurationFlag("timeout", "give up after `TIME`, with exit code 3", nil)
 }
@@ -36,51 +40,51 @@ func commandTimeoutFlag() *cmdline.Duration {
 	return f
 }
 
-// closeTime is the time that a command has to end after its --timeout.
-const closeTime = 300 * time.Millisecond
+// gracePeriod is the time that a command has to end after its --timeout.
+const gracePeriod = 300 * time.Millisecond
 
-// cleanupTime replaces closeTime after cmdline.NeedsCleanup: a step must cancel up to 10,000 tasks.
-const cleanupTime = 30 * time.Second
+// cleanupGracePeriod replaces gracePeriod after cmdline.NeedsCleanup: a step must cancel up to
+// 10,000 tasks.
+const cleanupGracePeriod = 30 * time.Second
 
-// overdueError is the error of a command that did not end within its --timeout.
-type overdueError struct {
+// timeoutError is the error of a command that did not end within its --timeout.
+type timeoutError struct {
 	verb  string
 	limit time.Duration
-	why   error // names the operation that was running; nil if unknown
+	cause error // names the operation that was running; nil if unknown
 }
 
-func (e *overdueError) Error() string {
+func (e *timeoutError) Error() string {
 	text := fmt.Sprintf("%s: did not finish within %v", e.verb, e.limit)
-	if e.why != nil {
-		text += ": " + strings.ReplaceAll(e.why.Error(), ": "+context.DeadlineExceeded.Error(), "")
+	if e.cause != nil {
+		text += ": " + strings.ReplaceAll(e.cause.Error(), ": "+context.DeadlineExceeded.Error(), "")
 	}
 	return text
 }
 
-func (e *overdueError) Unwrap() error { return tasks.ErrTimeout }
+func (e *timeoutError) Unwrap() error { return tasks.ErrTimeout }
 
-// takesTimeout reports whether a verb connects to a farm and has no --timeout of its own.
-func takesTimeout(cmd *cli.Command) bool {
-	addr := false
+// needsTimeoutFlag reports whether a verb connects to a farm and has no --timeout of its own.
+func needsTimeoutFlag(cmd *cli.Command) bool {
+	hasAddr := false
 	for _, f := range cmd.Flags {
 		for _, name := range f.Names() {
 			if name == "timeout" {
 				return false
 			}
-			addr = addr || name == "addr"
+			hasAddr = hasAddr || name == "addr"
 		}
 	}
-	return addr
+	return hasAddr
 }
 
-// commandTimeout returns the time limit of the whole command, and whether there is one. own
-// reports whether --timeout after the verb is this limit.
-func commandTimeout(c *cli.Context, path string, own bool) (limit time.Duration, set bool, err error) {
-	if own && c.IsSet("timeout") {
+// commandTimeout returns the time limit of the whole command, and whether there is one.
+func commandTimeout(c *cli.Context, path string, timeoutAfterVerb bool) (limit time.Duration, hasLimit bool, err error) {
+	if timeoutAfterVerb && c.IsSet("timeout") {
 		return c.Duration("timeout"), true, nil
 	}
-	if before := c.Lineage()[1]; before.IsSet("timeout") { // the flags before the verb
-		return before.Duration("timeout"), true, nil
+	if parent := c.Lineage()[1]; parent.IsSet("timeout") { // the flags before the verb
+		return parent.Duration("timeout"), true, nil
 	}
 	text := os.Getenv(timeoutEnv)
 	if text == "" || slices.Contains(servers, path) {
@@ -92,15 +96,15 @@ func commandTimeout(c *cli.Context, path string, own bool) (limit time.Duration,
 	return limit, true, nil
 }
 
-// withTimeLimit wraps the action next, and ends it when the --timeout of the command has passed.
-// own means that --timeout after the verb is that limit too.
-func withTimeLimit(path string, own bool, next cli.ActionFunc) cli.ActionFunc {
+// withTimeLimit cancels the context of an action when the time limit has passed. If the action does
+// not return within a grace period, the command ends without waiting for it.
+func withTimeLimit(path string, timeoutAfterVerb bool, next cli.ActionFunc) cli.ActionFunc {
 	return func(c *cli.Context) error {
-		limit, set, err := commandTimeout(c, path, own)
+		limit, hasLimit, err := commandTimeout(c, path, timeoutAfterVerb)
 		if err != nil {
 			return err
 		}
-		if !set {
+		if !hasLimit {
 			return next(c)
 		}
 		if limit <= 0 {
@@ -108,36 +112,36 @@ func withTimeLimit(path string, own bool, next cli.ActionFunc) cli.ActionFunc {
 		}
 		ctx, cancel := context.WithTimeout(c.Context, limit)
 		defer cancel()
-		ctx, cleansUp := cmdline.WatchCleanup(ctx)
+		ctx, needsCleanup := cmdline.WatchCleanup(ctx)
 		c.Context = ctx
 		done := make(chan error, 1)
 		go func() { done <- next(c) }()
 		select {
 		case err := <-done:
-			return wrapOverdue(ctx, path, limit, err)
+			return wrapTimeout(ctx, path, limit, err)
 		case <-ctx.Done():
 		}
-		grace := closeTime
-		if cleansUp.Load() {
-			grace = cleanupTime
+		grace := gracePeriod
+		if needsCleanup.Load() {
+			grace = cleanupGracePeriod
 		}
 		select {
 		case err := <-done:
-			return wrapOverdue(ctx, path, limit, err)
+			return wrapTimeout(ctx, path, limit, err)
 		case <-time.After(grace):
-			return wrapOverdue(ctx, path, limit, context.DeadlineExceeded)
+			return wrapTimeout(ctx, path, limit, context.DeadlineExceeded)
 		}
 	}
 }
 
-// wrapOverdue returns the error of a command that ended with err, as an overdueError if the
+// wrapTimeout returns the error of a command that ended with err, as a timeoutError if the
 // time was over.
-func wrapOverdue(ctx context.Context, path string, limit time.Duration, err error) error {
+func wrapTimeout(ctx context.Context, path string, limit time.Duration, err error) error {
 	if err == nil || ctx.Err() != context.DeadlineExceeded {
 		return err
 	}
 	if err == context.DeadlineExceeded { //nolint:errorlint // nothing more is known
 		err = nil
 	}
-	return &overdueError{path, limit, err}
+	return &timeoutError{verb: path, limit: limit, cause: err}
 }

@@ -23,7 +23,8 @@ func versionText() string {
 		return version
 	}
 	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Version != "" {
-		return cmp.Or(info.Main.Replace, &info.Main).Version
+		module := cmp.Or(info.Main.Replace, &info.Main)
+		return module.Version
 	}
 	return "(devel)"
 }

@@ -17,7 +17,9 @@ import (
 
 // store is the part of a farm that an Assistant reads.
 type store interface {
+	// show returns the declarations of a namespace, and the names and types of its variables.
 	show(ctx context.Context, namespace string) (*tasks.NamespaceInfo, error)
+	// peek returns the value of a variable for display.
 	peek(ctx context.Context, namespace, variable string) (*tasks.Variable, error)
 }
 
@@ -39,7 +41,7 @@ type Assistant struct {
 	namespace string
 
 	mu        sync.Mutex
-	last      *tasks.NamespaceInfo
+	lastInfo  *tasks.NamespaceInfo
 	libraries map[string]*library // by engine
 }
 
@@ -49,23 +51,25 @@ func New(client *tasks.Client, namespace string) *Assistant {
 }
 
 func newAssistant(s store, namespace string) *Assistant {
-	return &Assistant{store: s, namespace: namespace, last: &tasks.NamespaceInfo{Name: namespace}, libraries: map[string]*library{}}
+	return &Assistant{store: s, namespace: namespace, lastInfo: &tasks.NamespaceInfo{Name: namespace}, libraries: map[string]*library{}}
 }
 
-// refresh reads the description of the namespace into a.last. The caller holds a.mu.
+// refresh reads the description of the namespace into a.lastInfo, and reports whether it could. The
+// caller holds a.mu.
 func (a *Assistant) refresh(ctx context.Context) (ok bool) {
 	info, err := a.store.show(ctx, a.namespace)
 	if errors.Is(err, tasks.ErrNotFound) {
 		info, err = &tasks.NamespaceInfo{Name: a.namespace}, nil
 	}
 	if err == nil {
-		a.last = info
+		a.lastInfo = info
 	}
 	return err == nil
 }
 
-// guarded calls f with a.mu. If the type checker panics on broken code, the user only gets no help.
-func (a *Assistant) guarded(f func()) {
+// withLockAndRecover calls f while it holds a.mu, and ignores a panic. If the type checker panics
+// on broken code, the user only gets no help.
+func (a *Assistant) withLockAndRecover(f func()) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	defer func() { _ = recover() }()

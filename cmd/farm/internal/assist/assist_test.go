@@ -254,7 +254,7 @@ func checkCursor(t *testing.T, a *Assistant, code string, cursor int) {
 			t.Logf("at %d in %q", cursor, code)
 		}
 	}()
-	cursor = clamp(code, cursor)
+	cursor = clampCursor(code, cursor)
 	c := a.complete(t.Context(), code, cursor)
 	for _, m := range c.Matches {
 		if !strings.HasPrefix(m.Text, code[c.Start:c.End]) || c.End != cursor {

@@ -13,6 +13,8 @@ import (
 	"farm/tasks"
 )
 
+// This file checks a cell before it is submitted, so that a mistake creates no task.
+
 // MaxSource is the largest number of bytes that the command and the kernel read as source.
 // Namespaces accept fewer; their check reports the exact limit.
 const MaxSource = 4 << 20
@@ -20,7 +22,7 @@ const MaxSource = 4 << 20
 // Check checks a cell against the items of a namespace as the farm would. It returns the
 // *tasks.TaskError that the task would have.
 func Check(items map[string][]byte, engine, source string) error {
-	return checkError(namespace.CheckForEngine(items, engine, source))
+	return asTaskError(namespace.CheckForEngine(items, engine, source))
 }
 
 // EngineIn returns the engine that a cell of this process requests in a namespace with some items:
@@ -29,9 +31,9 @@ func EngineIn(items map[string][]byte, explicit string) string {
 	return taskopts.ChooseEngine(explicit, taskopts.ConfiguredEngine(), len(items))
 }
 
-// checkError returns the *tasks.TaskError for an error of the compiler. It returns nil if the check
-// itself has failed, so that the farm decides.
-func checkError(err error) error {
+// asTaskError returns the *tasks.TaskError for an error of the compiler. It returns nil if the
+// check itself has failed, so that the farm decides.
+func asTaskError(err error) error {
 	if refusal := jobcode.OfCompiler(err); refusal != nil {
 		return &tasks.TaskError{Kind: refusal.Code, Message: refusal.Message}
 	}
@@ -46,39 +48,48 @@ const maxCheckedNamespaces = 8
 // unfinished tasks can change them.
 func CheckIn(ctx context.Context, client *tasks.Client, ns, engine, source string) error {
 	var names []string
-	for _, im := range nsimport.List(source) {
-		names = append(names, im.Namespace)
+	for _, imported := range nsimport.List(source) {
+		names = append(names, imported.Namespace)
 	}
-	if len(names) > maxCheckedNamespaces || slices.Contains(names, ns) {
+	importsItself := slices.Contains(names, ns) // left to the farm too
+	if len(names) > maxCheckedNamespaces || importsItself {
 		return nil
 	}
 	if ns != "" {
 		names = append(names, ns)
 	}
-	for again := false; ; again = true {
-		stored := namespace.Imports{}
-		for _, name := range names {
-			items, err := client.Namespace(name).Items(ctx)
-			if errors.Is(err, tasks.ErrLimit) {
-				return nil
-			}
-			if err != nil && !errors.Is(err, tasks.ErrNotFound) {
-				return err
-			}
-			stored[name] = items
-		}
-		own := stored[ns]
-		delete(stored, ns)
-		_, err := stored.Compile(own, EngineIn(own, engine), source)
-		if bad := checkError(err); bad == nil || again {
-			return bad
-		}
-		// A task that finished after the read can have declared the missing name. If no
-		// task is unfinished now, the second check is final.
-		if busy, err := haveUnfinishedTasks(ctx, client, names); busy || err != nil {
-			return err
-		}
+	isInvalid, err := compileIn(ctx, client, names, ns, engine, source)
+	if !isInvalid {
+		return err
 	}
+	// The error can be outdated: another task can declare a missing name, or has done so since the
+	// read. If no task is unfinished now, a second check is final.
+	if busy, err := haveUnfinishedTasks(ctx, client, names); busy || err != nil {
+		return err
+	}
+	_, err = compileIn(ctx, client, names, ns, engine, source)
+	return err
+}
+
+// compileIn reads the named namespaces, and compiles a cell of ns against them. isInvalid reports
+// whether err is about the cell, and not about a failed read.
+func compileIn(ctx context.Context, client *tasks.Client, names []string, ns, engine, source string) (isInvalid bool, err error) {
+	imports := namespace.Imports{}
+	for _, name := range names {
+		items, err := client.Namespace(name).Items(ctx)
+		if errors.Is(err, tasks.ErrLimit) { // too large to read, so the farm decides
+			return false, nil
+		}
+		if err != nil && !errors.Is(err, tasks.ErrNotFound) {
+			return false, err
+		}
+		imports[name] = items
+	}
+	ownItems := imports[ns]
+	delete(imports, ns)
+	_, err = imports.Compile(ownItems, EngineIn(ownItems, engine), source)
+	err = asTaskError(err)
+	return err != nil, err
 }
 
 // IsSkipped reports whether the cell with an ID has already run in a namespace, so that the farm
@@ -96,7 +107,7 @@ func IsSkipped(ctx context.Context, client *tasks.Client, ns, id string) bool {
 // IsLoopSkipped is IsSkipped for a loop. The resumption of an unfinished loop can bring new code,
 // which needs the check.
 func IsLoopSkipped(ctx context.Context, client *tasks.Client, ns, id string, isResumed bool) bool {
-	if l, err := client.Loop(ctx, id); isResumed && err == nil && l.State != tasks.Succeeded {
+	if loop, err := client.Loop(ctx, id); isResumed && err == nil && loop.State != tasks.Succeeded {
 		return false
 	}
 	return IsSkipped(ctx, client, ns, id)
@@ -105,7 +116,8 @@ func IsLoopSkipped(ctx context.Context, client *tasks.Client, ns, id string, isR
 func haveUnfinishedTasks(ctx context.Context, client *tasks.Client, namespaces []string) (bool, error) {
 	for _, name := range namespaces {
 		for _, state := range []tasks.State{tasks.Queued, tasks.Running} {
-			if live, err := client.List(ctx, tasks.Filter{Namespace: name, State: state, Limit: 1}); err != nil || len(live) > 0 {
+			live, err := client.List(ctx, tasks.Filter{Namespace: name, State: state, Limit: 1})
+			if err != nil || len(live) > 0 {
 				return len(live) > 0, err
 			}
 		}
@@ -117,11 +129,16 @@ func haveUnfinishedTasks(ctx context.Context, client *tasks.Client, namespaces [
 // The person corrects the cell and runs it again, so a later retry of all failed tasks could repeat
 // its effect.
 func RemoveTypo(ctx context.Context, streams *console.Streams, client *tasks.Client, id string, outcome error) {
-	e, ok := errors.AsType[*tasks.TaskError](outcome)
-	if !ok || (e.Kind != "compile" && e.Kind != "not-allowed") {
+	taskErr, ok := errors.AsType[*tasks.TaskError](outcome)
+	if !ok || !isCompileFailure(taskErr) {
 		return
 	}
 	if err := client.Drop(ctx, id); err != nil {
 		streams.Message("a retry of all failed tasks would run this cell again: %v", err)
 	}
+}
+
+// isCompileFailure reports whether the compiler has refused a cell, so that the cell has not run.
+func isCompileFailure(err *tasks.TaskError) bool {
+	return err.Kind == "compile" || err.Kind == "not-allowed"
 }

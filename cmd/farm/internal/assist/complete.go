@@ -12,10 +12,13 @@ import (
 	"farm/internal/engine/cell"
 )
 
+// This file replaces the word at the cursor by a placeholder, type-checks the cell as a draft (see
+// draft.go), and lists the names that could stand in place of the placeholder.
+
 const (
-	// MaxMatches is the number of matches of a Completion. A longer beginning finds the others.
+	// MaxMatches limits the matches of a Completion. A longer prefix finds the others.
 	MaxMatches = 1000
-	// maxTypeBytes is the size of Match.Type.
+	// maxTypeBytes limits the size of Match.Type.
 	maxTypeBytes = 200
 	// placeholder stands for the unfinished name during the type check.
 	placeholder = cell.Reserved + "cursor"
@@ -37,150 +40,161 @@ type Match struct {
 // Complete returns the ways to finish the word before the cursor. Comments and strings have none,
 // except for import paths.
 func (a *Assistant) Complete(ctx context.Context, code string, cursor int) Completion {
-	cursor = clamp(code, cursor)
+	cursor = clampCursor(code, cursor)
 	c := Completion{Start: cursor, End: cursor}
-	a.guarded(func() { c = a.complete(ctx, code, cursor) })
+	a.withLockAndRecover(func() { c = a.complete(ctx, code, cursor) })
 	return c
 }
 
 func (a *Assistant) complete(ctx context.Context, code string, cursor int) Completion {
 	start, end := wordAt(code, cursor)
-	c := Completion{Start: start, End: cursor}
+	completion := Completion{Start: start, End: cursor}
 	if !withinLimits(code) {
-		return c
+		return completion
 	}
-	before, inComment := typed(code[:cursor])
-	var last lexeme
+	before, inComment := scanToCursor(code[:cursor])
+	var last lexeme // the token that ends at the cursor, if any
 	if n := len(before); n > 0 && before[n-1].end == cursor {
 		last = before[n-1]
 	}
-	var all []Match
+	inLiteral := last.tok.IsLiteral() && last.tok != token.IDENT
+	var matches []Match
 	switch {
 	case last.tok == token.STRING && inImport(before):
 		a.refresh(ctx)
-		c.Start = last.start + 1
+		completion.Start = last.start + len(`"`)
 		for _, path := range a.library().paths {
-			all = append(all, Match{Text: path, Kind: "package"})
+			matches = append(matches, Match{Text: path, Kind: "package"})
 		}
-	case inComment || last.tok.IsLiteral() && last.tok != token.IDENT:
-		// No completion in a comment or a literal.
-	default:
+	case !inComment && !inLiteral:
 		a.refresh(ctx)
-		all = a.check(ctx, code[:start]+placeholder+code[end:], start, start+len(placeholder)).candidates(code[start:cursor])
+		d := a.checkDraft(ctx, code[:start]+placeholder+code[end:], start, start+len(placeholder))
+		matches = d.candidates(code[start:cursor])
 	}
-	all = slices.DeleteFunc(all, func(m Match) bool { return !strings.HasPrefix(m.Text, code[c.Start:cursor]) })
-	slices.SortStableFunc(all, func(a, b Match) int { return strings.Compare(a.Text, b.Text) })
-	all = slices.CompactFunc(all, func(a, b Match) bool { return a.Text == b.Text })
-	c.Matches = all[:min(len(all), MaxMatches)]
-	return c
+	matches = slices.DeleteFunc(matches, func(m Match) bool { return !strings.HasPrefix(m.Text, code[completion.Start:cursor]) })
+	slices.SortStableFunc(matches, func(a, b Match) int { return strings.Compare(a.Text, b.Text) })
+	matches = slices.CompactFunc(matches, func(a, b Match) bool { return a.Text == b.Text })
+	completion.Matches = matches[:min(len(matches), MaxMatches)]
+	return completion
 }
 
+// inImport reports whether the last of the tokens is part of an import declaration.
 func inImport(before []lexeme) bool {
-	pieces := split(before)
+	pieces := splitPieces(before)
 	return pieces[len(pieces)-1][0].tok == token.IMPORT
 }
 
 // candidates returns the names with a prefix that can stand at the cursor, and keywords. Without a
 // prefix it omits keywords and predeclared names.
-func (d *draft) candidates(prefix string) (list []Match) {
-	if len(d.path) < 2 {
-		return keywords(prefix)
+func (d *draft) candidates(prefix string) (matches []Match) {
+	if len(d.path) < 2 { // the draft has no name at the cursor
+		return keywordMatches(prefix)
 	}
-	name := d.path[len(d.path)-1]
+	name, parent := d.path[len(d.path)-1], d.path[len(d.path)-2]
 	var objects []types.Object
-	if s, ok := d.path[len(d.path)-2].(*ast.SelectorExpr); ok && s.Sel == name {
-		objects = d.members(s.X)
+	if selector, ok := parent.(*ast.SelectorExpr); ok && selector.Sel == name {
+		objects = d.members(selector.X)
 	} else if fields, isKey := d.literalFields(); isKey {
 		objects = fields
 	} else {
-		objects, list = append(fields, d.visible(name.Pos(), prefix != "")...), keywords(prefix)
+		withPredeclared := prefix != ""
+		objects = append(fields, d.objectsInScope(name.Pos(), withPredeclared)...)
+		matches = keywordMatches(prefix)
 	}
-	for _, o := range objects {
-		if strings.HasPrefix(o.Name(), prefix) && o.Name() != "_" && !strings.HasPrefix(o.Name(), cell.Reserved) && d.library.allows(o) {
-			list = append(list, d.match(o))
+	for _, obj := range objects {
+		isHidden := obj.Name() == "_" || strings.HasPrefix(obj.Name(), cell.Reserved)
+		if strings.HasPrefix(obj.Name(), prefix) && !isHidden && d.library.allows(obj) {
+			matches = append(matches, d.matchOf(obj))
 		}
 	}
-	return list
+	return matches
 }
 
-func keywords(prefix string) (list []Match) {
-	for t := token.BREAK; t <= token.VAR && prefix != ""; t++ { // the first and the last keyword
+// keywordMatches returns all keywords, or none for an empty prefix. The caller filters them.
+func keywordMatches(prefix string) (list []Match) {
+	if prefix == "" {
+		return nil
+	}
+	for t := token.BREAK; t <= token.VAR; t++ { // the first and the last keyword
 		list = append(list, Match{Text: t.String(), Kind: "keyword"})
 	}
 	return list
 }
 
-func (d *draft) match(o types.Object) Match {
-	m := Match{Text: o.Name(), Kind: "variable"}
-	t := o.Type()
-	switch o := o.(type) {
+func (d *draft) matchOf(obj types.Object) Match {
+	m := Match{Text: obj.Name(), Kind: "variable"}
+	typ := obj.Type()
+	switch obj := obj.(type) {
 	case *types.PkgName:
 		m.Kind = "package"
 	case *types.Const, *types.Nil:
 		m.Kind = "constant"
 	case *types.TypeName:
-		m.Kind, t = "type", t.Underlying()
+		m.Kind, typ = "type", typ.Underlying()
 	case *types.Builtin:
 		m.Kind = "function"
 	case *types.Func:
 		m.Kind = "function"
-		if o.Signature().Recv() != nil {
+		if obj.Signature().Recv() != nil {
 			m.Kind = "method"
 		}
 	case *types.Var:
-		if o.IsField() {
+		if obj.IsField() {
 			m.Kind = "field"
 		}
 	}
-	if t != types.Typ[types.Invalid] {
-		m.Type = present.Clip(types.TypeString(t, d.qualify), maxTypeBytes)
+	if typ != types.Typ[types.Invalid] {
+		m.Type = present.Clip(types.TypeString(typ, d.qualify), maxTypeBytes)
 	}
 	return m
 }
 
-// visible returns the objects that are in scope at the cursor, which is at pos.
-func (d *draft) visible(pos token.Pos, predeclared bool) (objects []types.Object) {
-	inner := d.pkg.Scope()
-	for _, n := range d.path {
-		switch f := n.(type) { // a body has the scope of its signature
+// objectsInScope returns the objects that are in scope at the cursor, which is at pos.
+func (d *draft) objectsInScope(pos token.Pos, withPredeclared bool) (objects []types.Object) {
+	innermost := d.pkg.Scope()
+	for _, node := range d.path {
+		switch f := node.(type) { // a body has the scope of its signature
 		case *ast.FuncDecl:
-			n = f.Type
+			node = f.Type
 		case *ast.FuncLit:
-			n = f.Type
+			node = f.Type
 		}
-		if s := d.info.Scopes[n]; s != nil {
-			inner = s
+		if scope := d.info.Scopes[node]; scope != nil {
+			innermost = scope
 		}
 	}
-	for s := inner; s != nil && (predeclared || s != types.Universe); s = s.Parent() {
-		for _, name := range s.Names() {
-			if found, o := inner.LookupParent(name, pos); found == s {
-				objects = append(objects, o)
+	for scope := innermost; scope != nil && (withPredeclared || scope != types.Universe); scope = scope.Parent() {
+		for _, name := range scope.Names() {
+			// The lookup omits names that are shadowed, or declared after the cursor.
+			if declaredIn, obj := innermost.LookupParent(name, pos); declaredIn == scope {
+				objects = append(objects, obj)
 			}
 		}
 	}
 	return objects
 }
 
-// members returns the objects that can follow x and a dot.
-func (d *draft) members(x ast.Expr) (objects []types.Object) {
-	if name, ok := x.(*ast.Ident); ok {
-		if p, ok := d.info.Uses[name].(*types.PkgName); ok {
-			for _, member := range p.Imported().Scope().Names() {
-				objects = append(objects, p.Imported().Scope().Lookup(member))
+// members returns the objects that can follow expr and a dot.
+func (d *draft) members(expr ast.Expr) (objects []types.Object) {
+	if name, ok := expr.(*ast.Ident); ok {
+		if pkgName, ok := d.info.Uses[name].(*types.PkgName); ok {
+			for _, member := range pkgName.Imported().Scope().Names() {
+				objects = append(objects, pkgName.Imported().Scope().Lookup(member))
 			}
 			return objects
 		}
 	}
-	operand, ok := d.info.Types[x]
+	operand, ok := d.info.Types[expr]
 	if !ok {
 		return nil
 	}
 	for _, name := range memberNames(operand.Type, map[types.Type]bool{}) {
 		// The lookup omits ambiguous and private members, and methods that need an address.
-		o, _, _ := types.LookupFieldOrMethod(operand.Type, operand.Addressable(), d.pkg, name)
-		if _, isMethod := o.(*types.Func); isMethod || o != nil && !operand.IsType() {
-			objects = append(objects, o)
+		obj, _, _ := types.LookupFieldOrMethod(operand.Type, operand.Addressable(), d.pkg, name)
+		_, isMethod := obj.(*types.Func)
+		isFieldOfValue := obj != nil && !operand.IsType()
+		if isMethod || isFieldOfValue {
+			objects = append(objects, obj)
 		}
 	}
 	return objects
@@ -191,7 +205,7 @@ func memberNames(t types.Type, seen map[types.Type]bool) (names []string) {
 	t = types.Unalias(pointee(t))
 	key := t
 	if named, ok := t.(*types.Named); ok {
-		key = named.Origin()
+		key = named.Origin() // a generic type can embed ever new instances of itself
 		for m := range named.Methods() {
 			names = append(names, m.Name())
 		}
@@ -217,27 +231,29 @@ func memberNames(t types.Type, seen map[types.Type]bool) (names []string) {
 }
 
 // literalFields returns the fields that a struct literal lacks, if the cursor is at one of its
-// elements. isKey reports that nothing else can stand there.
+// elements. isKey reports that only a field name can stand there, because the literal has keys.
 func (d *draft) literalFields() (fields []types.Object, isKey bool) {
 	name, parent := d.path[len(d.path)-1], d.path[len(d.path)-2]
 	if pair, ok := parent.(*ast.KeyValueExpr); ok && pair.Key == name {
-		parent, isKey = d.path[len(d.path)-3], true
+		parent = d.path[len(d.path)-3]
+		isKey = true
 	}
 	literal, ok := parent.(*ast.CompositeLit)
 	if !ok || literal.Type == name || d.info.TypeOf(literal) == nil {
 		return nil, false
 	}
-	s, ok := pointee(d.info.TypeOf(literal)).Underlying().(*types.Struct)
+	structType, ok := pointee(d.info.TypeOf(literal)).Underlying().(*types.Struct)
 	if !ok {
 		return nil, false
 	}
 	given := map[string]bool{}
 	for _, element := range literal.Elts {
 		if pair, ok := element.(*ast.KeyValueExpr); ok {
-			given[types.ExprString(pair.Key)], isKey = true, true
+			given[types.ExprString(pair.Key)] = true
+			isKey = true
 		}
 	}
-	for f := range s.Fields() {
+	for f := range structType.Fields() {
 		if !given[f.Name()] {
 			fields = append(fields, f)
 		}

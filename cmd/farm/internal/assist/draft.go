@@ -24,7 +24,7 @@ const (
 	// mainPath is the path of every namespace's package. The equal path lets cells see the private
 	// fields of imported namespaces.
 	mainPath = "main"
-	// maxImportedNamespaces is the number of imported namespaces that one call reads.
+	// maxImportedNamespaces is the largest number of imported namespaces that one call reads.
 	maxImportedNamespaces = 8
 	// noCursor stands for the position in a draft that has none.
 	noCursor = -1
@@ -32,54 +32,57 @@ const (
 
 // draft is an unfinished cell after a type check in its namespace.
 type draft struct {
-	library *library
-	fset    *token.FileSet
-	pkg     *types.Package
-	info    *types.Info
-	errors  []token.Pos
+	library        *library
+	fset           *token.FileSet
+	pkg            *types.Package
+	info           *types.Info
+	errorPositions []token.Pos
 
-	pieces []*piece    // the parts of the cell that the parser accepts, and the one with the cursor
-	path   []ast.Node  // from the file to the name at the cursor; empty if there is none
-	stored []*contents // the namespace, and those that it imports
+	pieces     []*piece           // the parts of the cell that the parser accepts, and the one with the cursor
+	path       []ast.Node         // from the file to the name at the cursor; empty if there is none
+	namespaces []*parsedNamespace // the namespace, and those that it imports
 }
 
 // piece is an import, a declaration or a statement of the cell.
 type piece struct {
-	start, end int // in the cell
+	start, end int // offsets in the cell
 	source     string
-	pos        token.Pos // of start
+	pos        token.Pos // position of start in draft.fset
 	decls      []ast.Decl
 	stmts      []ast.Stmt
 }
 
-// contents has the declarations of a namespace.
-type contents struct {
+// parsedNamespace has the declarations and variables of a namespace as a Go file.
+type parsedNamespace struct {
 	*tasks.NamespaceInfo
 	source string
 	file   *ast.File
 }
 
-// check returns the draft of a cell that has a name at code[start:end]. The caller holds a.mu.
-func (a *Assistant) check(ctx context.Context, code string, start, end int) *draft {
+// checkDraft returns the draft of a cell that has a name at code[start:end]. The caller holds a.mu.
+func (a *Assistant) checkDraft(ctx context.Context, code string, start, end int) *draft {
 	d := &draft{library: a.library(), fset: token.NewFileSet(), info: &types.Info{
-		Types: map[ast.Expr]types.TypeAndValue{}, Defs: map[*ast.Ident]types.Object{}, Uses: map[*ast.Ident]types.Object{}, Scopes: map[ast.Node]*types.Scope{},
+		Types:  map[ast.Expr]types.TypeAndValue{},
+		Defs:   map[*ast.Ident]types.Object{},
+		Uses:   map[*ast.Ident]types.Object{},
+		Scopes: map[ast.Node]*types.Scope{},
 	}}
-	own := d.parseNamespace(a.last)
+	ownDecls := d.parseNamespace(a.lastInfo)
 	current := d.parseCell(code, start, end)
 
 	// Of two declarations with one name the type checker keeps the first, so the cell comes first.
-	file := *own.file
-	file.Decls = append(d.cellDecls(current), own.file.Decls...)
+	file := *ownDecls.file
+	file.Decls = append(d.cellDecls(current), ownDecls.file.Decls...)
 	imported := 0
 	conf := types.Config{
 		Error: func(err error) {
 			if e, ok := errors.AsType[types.Error](err); ok {
-				d.errors = append(d.errors, e.Pos)
+				d.errorPositions = append(d.errorPositions, e.Pos)
 			}
 		},
 		Importer: importerFunc(func(path string) (*types.Package, error) {
 			name, isImportedNamespace := strings.CutPrefix(path, nsimport.Prefix)
-			if !isImportedNamespace || imported == maxImportedNamespaces || !mentions(code, &file, path) {
+			if !isImportedNamespace || imported == maxImportedNamespaces || !mayUseImport(code, &file, path) {
 				return d.library.Import(path)
 			}
 			imported++
@@ -97,81 +100,90 @@ type importerFunc func(path string) (*types.Package, error)
 
 func (f importerFunc) Import(path string) (*types.Package, error) { return f(path) }
 
-// mentions reports whether code may use the namespace that file imports from a path.
-func mentions(code string, file *ast.File, path string) (found bool) {
+// mayUseImport reports whether code may use the namespace that file imports from a path. It saves
+// the request for a namespace whose local name does not occur in code.
+func mayUseImport(code string, file *ast.File, path string) bool {
 	for _, decl := range file.Decls {
-		if g, ok := decl.(*ast.GenDecl); ok && g.Tok == token.IMPORT {
-			for _, spec := range g.Specs {
-				if s := spec.(*ast.ImportSpec); strings.Trim(s.Path.Value, "`\"") == path && (s.Name == nil || strings.Contains(code, s.Name.Name)) {
-					return true
-				}
+		imports, ok := decl.(*ast.GenDecl)
+		if !ok || imports.Tok != token.IMPORT {
+			continue
+		}
+		for _, spec := range imports.Specs {
+			spec := spec.(*ast.ImportSpec)
+			hasPath := strings.Trim(spec.Path.Value, "`\"") == path
+			if hasPath && (spec.Name == nil || strings.Contains(code, spec.Name.Name)) {
+				return true
 			}
 		}
 	}
 	return false
 }
 
-func (d *draft) importNamespace(ctx context.Context, s store, name string) (*types.Package, error) {
-	info, err := s.show(ctx, name)
+// importNamespace returns a namespace as a package. It ignores type errors, because the namespaces
+// that this namespace imports in turn are missing.
+func (d *draft) importNamespace(ctx context.Context, farm store, name string) (*types.Package, error) {
+	info, err := farm.show(ctx, name)
 	if err != nil {
 		return nil, err
 	}
 	conf := types.Config{Importer: d.library, Error: func(error) {}}
-	pkg, _ := conf.Check(mainPath, d.fset, []*ast.File{d.parseNamespace(info).file}, nil) // its own imported namespaces are missing
+	pkg, _ := conf.Check(mainPath, d.fset, []*ast.File{d.parseNamespace(info).file}, nil)
 	pkg.SetName(name)
 	return pkg, nil
 }
 
-// parseNamespace adds a namespace to d.stored. Its functions have no bodies.
-func (d *draft) parseNamespace(info *tasks.NamespaceInfo) *contents {
+// parseNamespace turns a namespace into a Go file, and adds it to d.namespaces. It empties the
+// bodies of the functions, which the type checker then need not check.
+func (d *draft) parseNamespace(info *tasks.NamespaceInfo) *parsedNamespace {
 	var imports, rest strings.Builder
 	for _, decl := range info.Declarations {
 		if decl.Kind == "import" {
 			fmt.Fprintf(&imports, "import %s %q\n", decl.Name, decl.Source)
-		} else if !cell.IsLiteral(decl.Name) {
+		} else if !cell.IsLiteral(decl.Name) { // cells cannot name a stored function literal
 			rest.WriteString(decl.Source + "\n")
 		}
 	}
 	for _, v := range info.Variables {
 		rest.WriteString("var " + v.Name + " " + v.Type + "\n")
 	}
-	c := &contents{NamespaceInfo: info, source: "package main\n" + imports.String() + rest.String()}
-	c.file, _ = parser.ParseFile(d.fset, "", c.source, parser.SkipObjectResolution) // farm stores only valid source
-	for _, decl := range c.file.Decls {
+	parsed := &parsedNamespace{NamespaceInfo: info, source: "package main\n" + imports.String() + rest.String()}
+	parsed.file, _ = parser.ParseFile(d.fset, "", parsed.source, parser.SkipObjectResolution) // farm stores only valid source
+	for _, decl := range parsed.file.Decls {
 		if f, ok := decl.(*ast.FuncDecl); ok && f.Body != nil {
 			f.Body.List = nil
 		}
 	}
-	d.stored = append(d.stored, c)
-	return c
+	d.namespaces = append(d.namespaces, parsed)
+	return parsed
 }
 
 // parseCell fills d.pieces, and returns the piece that contains code[start:end]. If that piece does
 // not parse, parseCell cuts it off after this range and closes its open brackets.
 func (d *draft) parseCell(code string, start, end int) (current *piece) {
-	list, _ := scan(code)
-	for _, tokens := range split(list) {
-		first, last := tokens[0].start, tokens[len(tokens)-1].end
-		p, valid := d.parsePiece(code[first:last], tokens)
-		if first <= start && start < last {
+	cellTokens, _ := scan(code)
+	for _, tokens := range splitPieces(cellTokens) {
+		pieceStart, pieceEnd := tokens[0].start, tokens[len(tokens)-1].end
+		p, valid := d.parsePiece(code[pieceStart:pieceEnd], tokens)
+		if pieceStart <= start && start < pieceEnd {
 			if !valid {
-				tokens = tokens[:1+max(0, slices.IndexFunc(tokens, func(l lexeme) bool { return l.end >= end }))]
-				p, _ = d.parsePiece(repaired(code[:end], tokens), tokens)
+				lastKept := max(0, slices.IndexFunc(tokens, func(l lexeme) bool { return l.end >= end }))
+				tokens = tokens[:lastKept+1]
+				p, _ = d.parsePiece(repairPiece(code[:end], tokens), tokens)
 			}
 			current = p
 		} else if !valid {
 			continue
 		}
-		p.start, p.end, p.source = first, last, code[first:last]
+		p.start, p.end, p.source = pieceStart, pieceEnd, code[pieceStart:pieceEnd]
 		d.pieces = append(d.pieces, p)
 	}
 	return current
 }
 
-// repaired returns the source of an unfinished piece that ends where code ends, with the text added
-// that completes it. The parser drops go and defer statements that do not end with a call, so
+// repairPiece returns the source of an unfinished piece that ends where code ends, with the text
+// added that completes it. The parser drops go and defer statements that do not end with a call, so
 // spaces replace these keywords.
-func repaired(code string, tokens []lexeme) string {
+func repairPiece(code string, tokens []lexeme) string {
 	first := tokens[0].start
 	source := []byte(code[first:])
 	for _, l := range tokens {
@@ -179,17 +191,19 @@ func repaired(code string, tokens []lexeme) string {
 			copy(source[l.start-first:], strings.Repeat(" ", l.end-l.start))
 		}
 	}
-	return string(source) + ending(tokens)
+	return string(source) + closingText(tokens)
 }
 
+// parsePiece parses a declaration as a file, and a statement as the body of a function.
 func (d *draft) parsePiece(source string, tokens []lexeme) (p *piece, valid bool) {
 	before, after := "package main;func _() {", "\n}"
-	if declares(tokens) {
+	isDecl := isDeclaration(tokens)
+	if isDecl {
 		before, after = "package main;", ""
 	}
 	file, err := parser.ParseFile(d.fset, "", before+source+after, parser.SkipObjectResolution|parser.AllErrors)
 	p = &piece{pos: file.FileStart + token.Pos(len(before))}
-	if after == "" {
+	if isDecl {
 		p.decls = file.Decls
 	} else if f, ok := file.Decls[0].(*ast.FuncDecl); ok && f.Body != nil {
 		p.stmts = f.Body.List
@@ -197,8 +211,8 @@ func (d *draft) parsePiece(source string, tokens []lexeme) (p *piece, valid bool
 	return p, err == nil
 }
 
-// declares reports whether a piece is an import, type, constant, function or method.
-func declares(tokens []lexeme) bool {
+// isDeclaration reports whether a piece is an import, type, constant, function or method.
+func isDeclaration(tokens []lexeme) bool {
 	is := func(i int, t token.Token) bool { return i < len(tokens) && tokens[i].tok == t }
 	if !is(0, token.FUNC) {
 		return is(0, token.IMPORT) || is(0, token.TYPE) || is(0, token.CONST)
@@ -206,18 +220,20 @@ func declares(tokens []lexeme) bool {
 	// "func (" begins a method or a function literal. A method has a name and a second list of
 	// parameters after the first closing parenthesis.
 	receiverEnd := slices.IndexFunc(tokens, func(l lexeme) bool { return l.tok == token.RPAREN })
-	params := receiverEnd + 2
+	name, params := receiverEnd+1, receiverEnd+2
 	// Skip type parameters. A generic method has "(" after them, whereas a function literal with a
 	// generic result has "{".
 	if is(params, token.LBRACK) {
 		params += slices.IndexFunc(tokens[params:], func(l lexeme) bool { return l.tok == token.LPAREN || l.tok == token.LBRACE })
 	}
-	isMethod := receiverEnd > 0 && is(receiverEnd+1, token.IDENT) && is(params, token.LPAREN)
-	return is(1, token.IDENT) || isMethod
+	isMethod := receiverEnd > 0 && is(name, token.IDENT) && is(params, token.LPAREN)
+	isFunction := is(1, token.IDENT)
+	return isFunction || isMethod
 }
 
-// cellDecls returns the cell as declarations. Only the current piece keeps the body of its
-// function.
+// cellDecls returns the cell as declarations. Only the current piece, which has the cursor, keeps
+// the body of its function. The statements become the body of one more function. If the cursor is
+// in a declaration, their variables become package variables instead, so that it can see them.
 func (d *draft) cellDecls(current *piece) (decls []ast.Decl) {
 	var stmts []ast.Stmt
 	for _, p := range d.pieces {
@@ -226,7 +242,8 @@ func (d *draft) cellDecls(current *piece) (decls []ast.Decl) {
 				f.Body.List = nil
 			}
 		}
-		decls, stmts = append(decls, p.decls...), append(stmts, p.stmts...)
+		decls = append(decls, p.decls...)
+		stmts = append(stmts, p.stmts...)
 	}
 	if current != nil && current.decls != nil {
 		return append(decls, packageVariables(stmts)...)
@@ -240,18 +257,21 @@ func (d *draft) cellDecls(current *piece) (decls []ast.Decl) {
 func cellBody(stmts []ast.Stmt) *ast.BlockStmt {
 	body, defined := &ast.BlockStmt{}, map[string]bool{}
 	block, depth := body, 0
-	for _, s := range stmts {
-		again := false
-		for _, spec := range variablesOf(s) {
+	for _, stmt := range stmts {
+		redefines := false
+		for _, spec := range variablesOf(stmt) {
 			for _, name := range spec.(*ast.ValueSpec).Names {
-				again, defined[name.Name] = again || defined[name.Name], true
+				redefines = redefines || defined[name.Name]
+				defined[name.Name] = true
 			}
 		}
-		if again && depth < cell.MaxNesting {
+		if redefines && depth < cell.MaxNesting {
 			inner := &ast.BlockStmt{}
-			block.List, block, depth = append(block.List, inner), inner, depth+1
+			block.List = append(block.List, inner)
+			block = inner
+			depth++
 		}
-		block.List = append(block.List, s)
+		block.List = append(block.List, stmt)
 	}
 	return body
 }
@@ -278,7 +298,8 @@ func variablesOf(s ast.Stmt) []ast.Spec {
 }
 
 // packageVariables declares the variables of statements for the functions of the cell. It omits
-// definitions such as x := x + 1, which would be cycles.
+// definitions such as x := x + 1, which would be cycles. The latest definition of a name comes
+// first, so that the type checker keeps it.
 func packageVariables(stmts []ast.Stmt) (decls []ast.Decl) {
 	for _, s := range slices.Backward(stmts) {
 		for _, spec := range variablesOf(s) {

@@ -13,11 +13,11 @@ import (
 )
 
 // Failure describes the failure of a cell, with a mark below its position in the source.
-func (a *Assistant) Failure(ctx context.Context, e *tasks.TaskError, code string) string {
-	if e.Kind != "compile" && e.Kind != "not-allowed" {
-		return withStack(warning.SinglePanic(e.Error()), e.Stack)
+func (a *Assistant) Failure(ctx context.Context, taskErr *tasks.TaskError, code string) string {
+	if !isCompileFailure(taskErr) {
+		return withStack(warning.SinglePanic(taskErr.Error()), taskErr.Stack)
 	}
-	return annotate(e.Message, func(name string) string {
+	return annotate(taskErr.Message, func(name string) string {
 		if name == "" || name == "cell" {
 			return code
 		}
@@ -46,21 +46,22 @@ const gutter = "     | "
 const maxShownLine = 160
 
 var (
-	// 2:5: message, in f 2:5: message
-	placedMessage = regexp.MustCompile(`^(?:in (\S+) )?(\d+):(\d+): (.*)`)
-	// cell:2, T.M:5
+	// positionedMessage matches "2:5: message" and "in f 2:5: message" from the compiler.
+	positionedMessage = regexp.MustCompile(`^(?:in (\S+) )?(\d+):(\d+): (.*)`)
+	// namedFrame matches a frame of a stack, such as "cell:2" or "T.M:5", and captures its name.
 	namedFrame = regexp.MustCompile(`^([^\s:\d][^\s:]*):\d+`)
 )
 
-// annotate puts each message of the compiler below its position in the source. find returns
+// annotate puts each message of the compiler below its position in the source. sourceOf returns
 // the source of a declaration, or of the cell for "".
-func annotate(msg string, find func(name string) string) string {
+func annotate(msg string, sourceOf func(name string) string) string {
 	var b strings.Builder
 	for line := range strings.SplitSeq(msg, "\n") {
-		m := placedMessage.FindStringSubmatch(line)
+		m := positionedMessage.FindStringSubmatch(line)
 		switch {
 		case m != nil:
-			b.WriteString(underline(m[1], find(m[1]), m[2], m[3], m[4]))
+			declaration, lineText, colText, text := m[1], m[2], m[3], m[4]
+			b.WriteString(underline(declaration, sourceOf(declaration), lineText, colText, text))
 		case strings.HasPrefix(line, "\t"): // continues the previous message
 			b.WriteString(gutter + "  " + strings.TrimSpace(line) + "\n")
 		default:
@@ -75,14 +76,14 @@ func annotate(msg string, find func(name string) string) string {
 func withStack(msg string, stack []string) string {
 	var b strings.Builder
 	b.WriteString(msg + "\n")
-	last := ""
+	function := ""
 	for _, frame := range stack {
 		m := namedFrame.FindStringSubmatch(frame)
-		if m == nil || m[1] == last {
+		if m == nil || m[1] == function {
 			continue
 		}
-		last = m[1]
-		fmt.Fprintf(&b, "\tin %s\n", frameText(last))
+		function = m[1]
+		fmt.Fprintf(&b, "\tin %s\n", frameText(function))
 	}
 	return b.String()
 }
@@ -94,8 +95,9 @@ func frameText(frame string) string {
 	return frame
 }
 
-// underline shows a line of source, and below it msg at a column. Columns count bytes from
-// 1. If the line does not exist, underline returns only the position and msg.
+// underline shows a line of src, and below it msg at a column. name is the declaration whose source
+// is src, or "" for the cell. Columns count bytes from 1. If the line does not exist, underline
+// returns only msg, after its position if it is in a declaration.
 func underline(name, src, lineText, colText, msg string) string {
 	line, err1 := strconv.Atoi(lineText)
 	col, err2 := strconv.Atoi(colText)
@@ -107,25 +109,31 @@ func underline(name, src, lineText, colText, msg string) string {
 		return msg + "\n"
 	}
 	text := strings.TrimRight(lines[line-1], " \t\r")
-	head := text[:min(col-1, len(text))]
-	shift := strings.Repeat(" ", min(max(0, col-1-len(text)), 1)) // a position at the end of a line is one column after it
-	if utf8.RuneCountInString(head) > maxShownLine/2 {
-		runes := []rune(head)
+	beforeMark := text[:min(col-1, len(text))]
+	shift := ""
+	if col-1 > len(text) { // the mark stands at most one column further than the end of the line
+		shift = " "
+	}
+	// Shorten a long line at both ends, so that the mark stays visible.
+	if utf8.RuneCountInString(beforeMark) > maxShownLine/2 {
+		runes := []rune(beforeMark)
 		cut := string(runes[:len(runes)-maxShownLine/2])
-		head, text = "…"+head[len(cut):], "…"+text[len(cut):]
+		beforeMark = "…" + beforeMark[len(cut):]
+		text = "…" + text[len(cut):]
 	}
 	if runes := []rune(text); len(runes) > maxShownLine {
 		text = string(runes[:maxShownLine]) + "…"
 	}
-	under := strings.Map(func(r rune) rune {
+	// The indentation keeps the tabs of the line, so that the mark lines up.
+	indent := strings.Map(func(r rune) rune {
 		if r == '\t' {
 			return r
 		}
 		return ' '
-	}, head)
-	where := ""
+	}, beforeMark)
+	heading := ""
 	if name != "" {
-		where = "in " + name + ":\n"
+		heading = "in " + name + ":\n"
 	}
-	return fmt.Sprintf("%s%4d | %s\n%s%s%s^ %s\n", where, line, text, gutter, under, shift, msg)
+	return fmt.Sprintf("%s%4d | %s\n%s%s%s^ %s\n", heading, line, text, gutter, indent, shift, msg)
 }

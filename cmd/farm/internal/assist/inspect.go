@@ -13,6 +13,7 @@ import (
 	"farm/tasks"
 )
 
+// Upper limits for an Inspection, in bytes.
 const (
 	maxPeekedBytes = 256 << 10 // stored size of a variable whose value an Inspection shows
 	maxPeekedJSON  = 4 << 20   // size of its JSON
@@ -40,25 +41,26 @@ func (i Inspection) String() string {
 }
 
 // Inspect describes the name at the cursor, or else the function of the call around it.
-func (a *Assistant) Inspect(ctx context.Context, code string, cursor int) (i Inspection, found bool) {
-	a.guarded(func() { i, found = a.inspect(ctx, code, clamp(code, cursor)) })
-	return i, found
+func (a *Assistant) Inspect(ctx context.Context, code string, cursor int) (inspection Inspection, found bool) {
+	a.withLockAndRecover(func() { inspection, found = a.inspect(ctx, code, clampCursor(code, cursor)) })
+	return inspection, found
 }
 
 func (a *Assistant) inspect(ctx context.Context, code string, cursor int) (Inspection, bool) {
 	if !withinLimits(code) {
 		return Inspection{}, false
 	}
-	for n, name := range namesAround(code, cursor) {
-		if n == 0 {
+	for i, name := range namesAround(code, cursor) {
+		if i == 0 { // ask the farm only once, and only if there is a name
 			a.refresh(ctx)
 		}
-		d := a.check(ctx, code, name.start, name.end)
+		d := a.checkDraft(ctx, code, name.start, name.end)
 		if len(d.path) == 0 {
 			continue
 		}
-		if o := d.info.ObjectOf(d.path[len(d.path)-1].(*ast.Ident)); o != nil && d.library.allows(o) {
-			return d.describe(ctx, a.store, o), true
+		ident := d.path[len(d.path)-1].(*ast.Ident)
+		if obj := d.info.ObjectOf(ident); obj != nil && d.library.allows(obj) {
+			return d.describe(ctx, a.store, obj), true
 		}
 	}
 	return Inspection{}, false
@@ -67,11 +69,11 @@ func (a *Assistant) inspect(ctx context.Context, code string, cursor int) (Inspe
 // namesAround returns the name at the cursor and the name of the innermost call, if these exist.
 func namesAround(code string, cursor int) (names []lexeme) {
 	_, end := wordAt(code, cursor)
-	before, _ := typed(code[:end])
+	before, _ := scanToCursor(code[:end])
 	if n := len(before); n > 0 && before[n-1].tok == token.IDENT && before[n-1].end == end {
 		names = append(names, before[n-1])
 	}
-	open, _ := unclosed(before)
+	open, _ := unclosedBrackets(before)
 	for _, i := range slices.Backward(open) {
 		if i > 0 && before[i].tok == token.LPAREN && before[i-1].tok == token.IDENT {
 			return append(names, before[i-1])
@@ -80,56 +82,62 @@ func namesAround(code string, cursor int) (names []lexeme) {
 	return names
 }
 
-func (d *draft) describe(ctx context.Context, s store, o types.Object) (i Inspection) {
-	i.Declaration = types.ObjectString(o, d.qualify)
-	switch o := o.(type) {
+func (d *draft) describe(ctx context.Context, farm store, obj types.Object) (inspection Inspection) {
+	inspection.Declaration = types.ObjectString(obj, d.qualify)
+	switch obj := obj.(type) {
 	case *types.PkgName:
-		i.Declaration = fmt.Sprintf("package %s %q", o.Imported().Name(), o.Imported().Path())
+		inspection.Declaration = fmt.Sprintf("package %s %q", obj.Imported().Name(), obj.Imported().Path())
 	case *types.Const:
-		i.Value, i.Source = o.Val().String(), d.source(o)
+		inspection.Value, inspection.Source = obj.Val().String(), d.sourceOf(obj)
 	case *types.Func, *types.TypeName:
-		i.Source = d.source(o)
+		inspection.Source = d.sourceOf(obj)
 	case *types.Var:
-		if c := d.namespaceOf(o); c != nil && o.Parent() == o.Pkg().Scope() {
-			i.Value = shortValue(ctx, s, c.NamespaceInfo, o.Name())
+		if ns := d.namespaceOf(obj); ns != nil && obj.Parent() == obj.Pkg().Scope() {
+			inspection.Value = shortValue(ctx, farm, ns.NamespaceInfo, obj.Name())
 		}
 	}
-	i.Declaration, i.Source = present.Visible(present.Clip(i.Declaration, maxSourceBytes)), present.Visible(present.Clip(i.Source, maxSourceBytes))
-	return i
+	inspection.Declaration = present.Visible(present.Clip(inspection.Declaration, maxSourceBytes))
+	inspection.Source = present.Visible(present.Clip(inspection.Source, maxSourceBytes))
+	return inspection
 }
 
 // namespaceOf returns the namespace that stores the declaration of an object, or nil.
-func (d *draft) namespaceOf(o types.Object) *contents {
-	for _, c := range d.stored {
-		if o.Pkg() != nil && o.Pkg().Path() == mainPath && c.file.FileStart <= o.Pos() && o.Pos() < c.file.FileEnd {
-			return c
+func (d *draft) namespaceOf(obj types.Object) *parsedNamespace {
+	for _, ns := range d.namespaces {
+		if obj.Pkg() != nil && obj.Pkg().Path() == mainPath && ns.file.FileStart <= obj.Pos() && obj.Pos() < ns.file.FileEnd {
+			return ns
 		}
 	}
 	return nil
 }
 
-// source returns the top-level declaration of an object that a cell has declared, or "".
-func (d *draft) source(o types.Object) string {
-	if o.Pkg() == nil || o.Pkg().Path() != mainPath || o.Parent() != nil && o.Parent() != o.Pkg().Scope() {
+// sourceOf returns the top-level declaration of an object that a cell has declared, or "".
+func (d *draft) sourceOf(obj types.Object) string {
+	if obj.Pkg() == nil || obj.Pkg().Path() != mainPath {
 		return ""
 	}
-	if c := d.namespaceOf(o); c != nil {
-		for _, decl := range c.file.Decls {
-			if decl.Pos() <= o.Pos() && o.Pos() < decl.End() {
-				return c.source[decl.Pos()-c.file.FileStart : decl.End()-c.file.FileStart]
+	isLocal := obj.Parent() != nil && obj.Parent() != obj.Pkg().Scope() // methods have no parent
+	if isLocal {
+		return ""
+	}
+	if ns := d.namespaceOf(obj); ns != nil {
+		for _, decl := range ns.file.Decls {
+			if decl.Pos() <= obj.Pos() && obj.Pos() < decl.End() {
+				return ns.source[decl.Pos()-ns.file.FileStart : decl.End()-ns.file.FileStart]
 			}
 		}
 	}
+	// The cell itself declares the object, in the last piece that begins before it.
 	for _, p := range slices.Backward(d.pieces) {
-		if p.pos <= o.Pos() {
+		if p.pos <= obj.Pos() {
 			return p.source
 		}
 	}
 	return ""
 }
 
-// shortValue returns the beginning of a variable. It does not read a large one.
-func shortValue(ctx context.Context, s store, info *tasks.NamespaceInfo, name string) string {
+// shortValue returns the beginning of the value of a variable. It does not read a large value.
+func shortValue(ctx context.Context, farm store, info *tasks.NamespaceInfo, name string) string {
 	var size, largest int64
 	for _, v := range info.Variables {
 		largest = max(largest, v.Bytes)
@@ -145,7 +153,7 @@ func shortValue(ctx context.Context, s store, info *tasks.NamespaceInfo, name st
 		// one, and a read would fetch that too.
 		return ""
 	}
-	v, err := s.peek(ctx, info.Name, name)
+	v, err := farm.peek(ctx, info.Name, name)
 	if err != nil {
 		return "" // the declaration is still of use
 	}

@@ -17,17 +17,17 @@ import (
 // so it follows the same rules.
 type library struct {
 	compiler *cell.Compiler
-	paths    []string             // sorted
-	loaded   map[string]*cell.Env // by path; each imports its package as alias
-	allowed  map[memberList][]string
+	paths    []string                 // sorted
+	loaded   map[string]*cell.Env     // by path; each is an environment that imports only that package
+	allowed  map[memberOwner][]string // cached names of the members that cells may use
 }
 
-// alias is the local name under which a library imports each package.
-const alias = "p"
+// importAlias is the local name under which a library imports each package.
+const importAlias = "p"
 
 // library returns the library for the engine of the namespace. The caller holds a.mu.
 func (a *Assistant) library() *library {
-	engine := cmp.Or(namespace.ParseEngine(a.last.Engine), taskopts.ConfiguredEngine(), namespace.DefaultEngine)
+	engine := cmp.Or(namespace.ParseEngine(a.lastInfo.Engine), taskopts.ConfiguredEngine(), namespace.DefaultEngine)
 	if a.libraries[engine] == nil {
 		a.libraries[engine] = newLibrary(namespace.Target(engine))
 	}
@@ -49,58 +49,65 @@ func newLibrary(target cell.Target) *library {
 	}
 	paths = append(paths, "unsafe")
 	slices.Sort(paths)
-	return &library{cell.NewCompilerFor(target), slices.Compact(paths), map[string]*cell.Env{}, map[memberList][]string{}}
+	return &library{
+		compiler: cell.NewCompilerFor(target),
+		paths:    slices.Compact(paths),
+		loaded:   map[string]*cell.Env{},
+		allowed:  map[memberOwner][]string{},
+	}
 }
 
-// Import returns a package that cells can import.
+// Import returns a package that cells can import. The compiler hands out types only for a
+// namespace, so Import creates the environment of a namespace that has nothing but this import.
 func (l *library) Import(path string) (*types.Package, error) {
 	if _, ok := slices.BinarySearch(l.paths, path); !ok {
 		return nil, typeinfo.ErrNotAllowed
 	}
 	if l.loaded[path] == nil {
-		env, err := l.compiler.Env(map[string]string{alias: path}, nil, nil)
+		env, err := l.compiler.Env(map[string]string{importAlias: path}, nil, nil)
 		if err != nil {
 			return nil, err
 		}
 		l.loaded[path] = env
 	}
-	importer, err := l.loaded[path].Types()
+	namespacePkg, err := l.loaded[path].Types()
 	if err != nil {
 		return nil, err
 	}
-	return importer.Imports()[0], nil
+	return namespacePkg.Imports()[0], nil
 }
 
 // allows reports whether cells may use a member of a package, or a method.
-func (l *library) allows(o types.Object) bool {
-	if o.Pkg() == nil || o.Pkg().Path() == mainPath {
+func (l *library) allows(obj types.Object) bool {
+	if obj.Pkg() == nil || obj.Pkg().Path() == mainPath { // predeclared, or declared by a cell
 		return true
 	}
-	if !o.Exported() {
+	if !obj.Exported() {
 		return false
 	}
 	// The compiler lists the allowed members of a package ("p") or of one of its types ("p.T").
 	var owner types.Object // the type of a method
-	path := alias
-	if named := receiverOf(o); named != nil && named.Obj().Exported() {
-		owner, path = named.Obj(), alias+"."+named.Obj().Name()
-	} else if o.Parent() != o.Pkg().Scope() {
+	selector := importAlias
+	if named := receiverOf(obj); named != nil && named.Obj().Exported() {
+		owner = named.Obj()
+		selector = importAlias + "." + owner.Name()
+	} else if obj.Parent() != obj.Pkg().Scope() { // a field, or a method of an unexported type
 		return true
 	}
-	if _, err := l.Import(o.Pkg().Path()); err != nil { // cells can get a type without importing its package
+	if _, err := l.Import(obj.Pkg().Path()); err != nil { // cells can get a type without importing its package
 		return true
 	}
-	key := memberList{o.Pkg(), owner}
+	key := memberOwner{pkg: obj.Pkg(), typeName: owner}
 	if _, known := l.allowed[key]; !known {
-		l.allowed[key] = l.compiler.Members(l.loaded[o.Pkg().Path()], path)
+		l.allowed[key] = l.compiler.Members(l.loaded[obj.Pkg().Path()], selector)
 	}
-	return slices.Contains(l.allowed[key], o.Name())
+	return slices.Contains(l.allowed[key], obj.Name())
 }
 
-// memberList identifies the members of a package, or of one of its types.
-type memberList struct {
-	pkg   *types.Package
-	owner types.Object
+// memberOwner is a package, or one of its types.
+type memberOwner struct {
+	pkg      *types.Package
+	typeName types.Object // nil for the package itself
 }
 
 // receiverOf returns the type that declares a method, and nil for other objects.

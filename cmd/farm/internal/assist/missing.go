@@ -25,22 +25,22 @@ const (
 // still reject code that FindMissing considers complete.
 func FindMissing(src string) Missing {
 	var s scanner.Scanner
-	open := false // a raw string or a comment is not closed
+	inOpenText := false // a raw string or a comment is not closed
 	f := token.NewFileSet().AddFile("", -1, len(src))
 	s.Init(f, []byte(src), func(_ token.Position, msg string) {
-		open = open || msg == "raw string literal not terminated" || msg == "comment not terminated"
+		inOpenText = inOpenText || msg == "raw string literal not terminated" || msg == "comment not terminated"
 	}, 0)
-	depth, ended := 0, true
+	depth, endsStatement := 0, true
 	for {
 		_, tok, lit := s.Scan()
 		switch tok {
 		case token.EOF:
 			switch {
-			case open:
+			case inOpenText:
 				return Text
 			case depth > 0:
 				return Bracket
-			case !ended:
+			case !endsStatement:
 				return Operand
 			}
 			return Nothing
@@ -50,6 +50,6 @@ func FindMissing(src string) Missing {
 			depth--
 		}
 		// The scanner inserts a semicolon only after a line that can end a statement.
-		ended = tok == token.SEMICOLON && (lit == "\n" || lit == ";")
+		endsStatement = tok == token.SEMICOLON && (lit == "\n" || lit == ";")
 	}
 }

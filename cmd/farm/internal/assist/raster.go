@@ -15,7 +15,7 @@ import (
 // image type that a cell declares, or an interface. Rasterize returns other cells as they are. All
 // lines keep their numbers.
 func (a *Assistant) Rasterize(ctx context.Context, code string) string {
-	a.guarded(func() { code = a.rasterize(ctx, code) })
+	a.withLockAndRecover(func() { code = a.rasterize(ctx, code) })
 	return code
 }
 
@@ -23,23 +23,29 @@ func (a *Assistant) rasterize(ctx context.Context, code string) string {
 	if !withinLimits(code) {
 		return code
 	}
-	syntax := &draft{fset: token.NewFileSet()}
-	syntax.parseCell(code, noCursor, noCursor)
-	if _, value := syntax.result(); value == nil || !a.refresh(ctx) {
+	// Parse first: a cell without a final expression needs neither the farm nor the type checker.
+	parsed := &draft{fset: token.NewFileSet()}
+	parsed.parseCell(code, noCursor, noCursor)
+	if _, value := parsed.finalExpression(); value == nil || !a.refresh(ctx) {
 		return code
 	}
-	d := a.check(ctx, code, noCursor, noCursor)
-	p, value := d.result()
+	d := a.checkDraft(ctx, code, noCursor, noCursor)
+	last, value := d.finalExpression()
+	if !computesPixels(d.info.Types[value]) {
+		return code
+	}
 	// The type checker always reports the unused value, at the beginning of the expression. An
 	// error inside the expression is real, and its message must refer to the user's unchanged text.
-	if !computesPixels(d.info.Types[value]) || slices.ContainsFunc(d.errors, func(pos token.Pos) bool { return value.Pos() < pos && pos < value.End() }) {
+	isInsideValue := func(pos token.Pos) bool { return value.Pos() < pos && pos < value.End() }
+	if slices.ContainsFunc(d.errorPositions, isInsideValue) {
 		return code
 	}
-	return code[:p.start] + present.Raster(p.source, types.IsInterface(d.info.TypeOf(value))) + code[p.end:]
+	return code[:last.start] + present.Raster(last.source, types.IsInterface(d.info.TypeOf(value))) + code[last.end:]
 }
 
-// result returns the last statement of the cell if it is an expression.
-func (d *draft) result() (*piece, ast.Expr) {
+// finalExpression returns the last statement of the cell and its piece, or nil if that statement is
+// not an expression.
+func (d *draft) finalExpression() (*piece, ast.Expr) {
 	for _, p := range slices.Backward(d.pieces) {
 		if len(p.stmts) == 0 {
 			continue
@@ -57,21 +63,25 @@ func computesPixels(v types.TypeAndValue) bool {
 	if !v.IsValue() {
 		return false
 	}
-	if named, ok := types.Unalias(pointee(v.Type)).(*types.Named); ok && !types.IsInterface(named) && named.Obj().Pkg().Path() == "image" {
+	// The JSON of the concrete types of package image has the pixels.
+	named, isNamed := types.Unalias(pointee(v.Type)).(*types.Named)
+	if isNamed && !types.IsInterface(named) && named.Obj().Pkg().Path() == "image" {
 		return false
 	}
 	methods := types.NewMethodSet(v.Type)
-	for name, result := range map[string]string{"At": "image/color.Color", "Bounds": "image.Rectangle", "ColorModel": "image/color.Model"} {
-		m := methods.Lookup(nil, name)
-		if m == nil {
+	// These are the methods of image.Image, with their result types.
+	imageMethods := map[string]string{"At": "image/color.Color", "Bounds": "image.Rectangle", "ColorModel": "image/color.Model"}
+	for name, result := range imageMethods {
+		method := methods.Lookup(nil, name)
+		if method == nil {
 			return false
 		}
-		results := m.Obj().(*types.Func).Signature().Results()
+		results := method.Obj().(*types.Func).Signature().Results()
 		if results.Len() != 1 || types.Unalias(results.At(0).Type()).String() != result {
 			return false
 		}
 		// A struct that embeds a rectangle has these methods by accident.
-		if owner := receiverOf(m.Obj()); name == "At" && owner != nil && owner.String() == "image.Rectangle" {
+		if owner := receiverOf(method.Obj()); name == "At" && owner != nil && owner.String() == "image.Rectangle" {
 			return false
 		}
 	}

@@ -23,8 +23,8 @@ func IsComplete(code string) (status Status, indent string) {
 	if !withinLimits(code) {
 		return Invalid, ""
 	}
-	list, _ := scan(code)
-	open, _ := unclosed(list)
+	tokens, _ := scan(code)
+	open, _ := unclosedBrackets(tokens)
 	switch FindMissing(code) {
 	case Text:
 		return Incomplete, ""

@@ -12,6 +12,8 @@ import (
 	"farm/internal/namespace"
 )
 
+// The parser cannot read an unfinished cell, so the functions of this file work on its tokens.
+
 // lexeme is a token at code[start:end]. A semicolon that the scanner has inserted is empty.
 type lexeme struct {
 	tok        token.Token
@@ -19,7 +21,7 @@ type lexeme struct {
 }
 
 // scan returns the tokens of code, without comments. inComment reports whether code ends in one.
-func scan(code string) (list []lexeme, inComment bool) {
+func scan(code string) (tokens []lexeme, inComment bool) {
 	var s scanner.Scanner
 	file := token.NewFileSet().AddFile("", -1, len(code))
 	s.Init(file, []byte(code), nil, scanner.ScanComments)
@@ -28,49 +30,56 @@ func scan(code string) (list []lexeme, inComment bool) {
 		start := file.Offset(pos)
 		switch {
 		case tok == token.EOF:
-			return list, inComment
+			return tokens, inComment
 		case tok == token.COMMENT:
-			rest := code[start+2:]
-			inComment = text[1] == '/' && !strings.Contains(rest, "\n") || text[1] == '*' && !strings.Contains(rest, "*/")
+			rest := code[start+len("//"):]
+			isOpenLine := strings.HasPrefix(text, "//") && !strings.Contains(rest, "\n")
+			isOpenBlock := strings.HasPrefix(text, "/*") && !strings.Contains(rest, "*/")
+			inComment = isOpenLine || isOpenBlock
 			continue
-		case tok == token.SEMICOLON && text == "\n":
+		case tok == token.SEMICOLON && text == "\n": // inserted by the scanner
 			text = ""
-		case text == "":
+		case text == "": // the scanner returns no text for an operator
 			text = tok.String()
-		case text[0] == '`': // the scanner drops its carriage returns
+		case text[0] == '`': // a raw string, from which the scanner drops carriage returns
 			text = code[start:]
-			if strings.Contains(text[1:], "`") {
-				text = text[:strings.IndexByte(text[1:], '`')+2]
+			if length := strings.IndexByte(text[1:], '`'); length >= 0 {
+				text = text[:length+len("``")]
 			}
 		}
-		list = append(list, lexeme{tok, start, min(start+len(text), len(code))})
+		tokens = append(tokens, lexeme{tok: tok, start: start, end: min(start+len(text), len(code))})
 	}
 }
 
-// typed returns the tokens of the text before a cursor, without a semicolon for the end of the
-// text.
-func typed(head string) (list []lexeme, inComment bool) {
-	list, inComment = scan(head)
-	if n := len(list); n > 0 && list[n-1].tok == token.SEMICOLON && list[n-1].start == len(head) {
-		list = list[:n-1]
+// scanToCursor returns the tokens of the text before a cursor, without a semicolon for the end of
+// the text.
+func scanToCursor(head string) (tokens []lexeme, inComment bool) {
+	tokens, inComment = scan(head)
+	if n := len(tokens); n > 0 && tokens[n-1].tok == token.SEMICOLON && tokens[n-1].start == len(head) {
+		tokens = tokens[:n-1]
 	}
-	return list, inComment
+	return tokens, inComment
 }
 
-func opens(t token.Token) bool  { return t == token.LPAREN || t == token.LBRACK || t == token.LBRACE }
-func closes(t token.Token) bool { return t == token.RPAREN || t == token.RBRACK || t == token.RBRACE }
+func isOpeningBracket(t token.Token) bool {
+	return t == token.LPAREN || t == token.LBRACK || t == token.LBRACE
+}
+func isClosingBracket(t token.Token) bool {
+	return t == token.RPAREN || t == token.RBRACK || t == token.RBRACE
+}
 
 // hasHeader reports whether a keyword begins a statement in which semicolons can come before the
 // block.
 func hasHeader(t token.Token) bool { return t == token.FOR || t == token.IF || t == token.SWITCH }
 
-// unclosed returns the indexes of the open brackets, the innermost last, and the greatest depth.
-func unclosed(list []lexeme) (open []int, depth int) {
-	for i, l := range list {
-		if opens(l.tok) {
+// unclosedBrackets returns the indexes of the open brackets, the innermost last, and the
+// greatest depth.
+func unclosedBrackets(tokens []lexeme) (open []int, depth int) {
+	for i, l := range tokens {
+		if isOpeningBracket(l.tok) {
 			open = append(open, i)
 			depth = max(depth, len(open))
-		} else if closes(l.tok) && len(open) > 0 {
+		} else if isClosingBracket(l.tok) && len(open) > 0 {
 			open = open[:len(open)-1]
 		}
 	}
@@ -82,38 +91,46 @@ func withinLimits(code string) bool {
 	if len(code) > namespace.DefaultMaxSource {
 		return false
 	}
-	list, _ := scan(code)
-	_, depth := unclosed(list)
+	tokens, _ := scan(code)
+	_, depth := unclosedBrackets(tokens)
 	return depth <= cell.MaxNesting
 }
 
-// split cuts the tokens of a cell into its imports, declarations and statements.
-func split(list []lexeme) (pieces [][]lexeme) {
-	first, depth, header := 0, 0, false
-	for i, l := range list {
+// splitPieces cuts the tokens of a cell into its imports, declarations and statements.
+func splitPieces(tokens []lexeme) (pieces [][]lexeme) {
+	first, depth, inHeader := 0, 0, false
+	for i, l := range tokens {
 		switch {
-		case opens(l.tok):
+		case isOpeningBracket(l.tok):
 			depth++
-		case closes(l.tok):
+		case isClosingBracket(l.tok):
 			depth = max(depth-1, 0)
-		case depth > 0: // inside brackets, nothing ends a piece
-		case hasHeader(l.tok):
-			header = true
-		// In the header of for, if or switch, only a line end separates pieces, and a typed
-		// semicolon does not.
-		case l.tok == token.SEMICOLON && (!header || l.start == l.end):
-			pieces, first, header = append(pieces, list[first:i]), i+1, false
+		case depth == 0 && hasHeader(l.tok):
+			inHeader = true
+		case depth == 0 && l.tok == token.SEMICOLON:
+			// In the header of for, if or switch, only a line end separates pieces, and a typed
+			// semicolon does not.
+			if isLineEnd := l.start == l.end; isLineEnd || !inHeader {
+				pieces = append(pieces, tokens[first:i])
+				first = i + 1
+				inHeader = false
+			}
 		}
 	}
-	return slices.DeleteFunc(append(pieces, list[first:]), func(piece []lexeme) bool { return len(piece) == 0 })
+	return slices.DeleteFunc(append(pieces, tokens[first:]), func(piece []lexeme) bool { return len(piece) == 0 })
 }
 
-// ending returns the text that completes the brackets, blocks and cases which the tokens have
+// closingText returns the text that completes the brackets, blocks and cases which the tokens have
 // begun. For "if f(x" it returns "){}".
-func ending(list []lexeme) string {
-	type level struct{ bracket, missing string }
+func closingText(tokens []lexeme) string {
+	// There is one level for the top, and one for each open bracket.
+	type level struct {
+		missing string // "{}" after if, for or switch; ":" after case
+		bracket string // closes the level
+	}
+	closingBrackets := map[token.Token]string{token.LPAREN: ")", token.LBRACK: "]", token.LBRACE: "}"}
 	levels := []level{{}}
-	for i, l := range list {
+	for i, l := range tokens {
 		switch inner := &levels[len(levels)-1]; {
 		case hasHeader(l.tok):
 			inner.missing = "{}"
@@ -121,13 +138,14 @@ func ending(list []lexeme) string {
 			inner.missing = ":"
 		case l.tok == token.COLON && inner.missing == ":":
 			inner.missing = ""
-		case opens(l.tok):
+		case isOpeningBracket(l.tok):
 			// In a header, the brace behind "[]T" belongs to a literal.
-			if l.tok == token.LBRACE && inner.missing == "{}" && (i < 2 || list[i-2].tok != token.RBRACK || list[i-1].tok != token.IDENT) {
+			followsSliceType := i >= 2 && tokens[i-2].tok == token.RBRACK && tokens[i-1].tok == token.IDENT
+			if l.tok == token.LBRACE && inner.missing == "{}" && !followsSliceType {
 				inner.missing = ""
 			}
-			levels = append(levels, level{bracket: map[token.Token]string{token.LPAREN: ")", token.LBRACK: "]", token.LBRACE: "}"}[l.tok]})
-		case closes(l.tok) && len(levels) > 1:
+			levels = append(levels, level{bracket: closingBrackets[l.tok]})
+		case isClosingBracket(l.tok) && len(levels) > 1:
 			levels = levels[:len(levels)-1]
 		}
 	}
@@ -138,9 +156,9 @@ func ending(list []lexeme) string {
 	return b.String()
 }
 
-// clamp returns the nearest position at or before cursor at which a character of code begins, or
-// its end.
-func clamp(code string, cursor int) int {
+// clampCursor returns the nearest position at or before cursor at which a character of code begins,
+// or its end.
+func clampCursor(code string, cursor int) int {
 	cursor = min(max(cursor, 0), len(code))
 	for cursor > 0 && cursor < len(code) && !utf8.RuneStart(code[cursor]) {
 		cursor--
@@ -151,5 +169,7 @@ func clamp(code string, cursor int) int {
 // wordAt returns the range of the letters and digits around a cursor.
 func wordAt(code string, cursor int) (start, end int) {
 	inName := func(r rune) bool { return r == '_' || unicode.IsLetter(r) || unicode.IsDigit(r) }
-	return len(strings.TrimRightFunc(code[:cursor], inName)), len(code) - len(strings.TrimLeftFunc(code[cursor:], inName))
+	start = len(strings.TrimRightFunc(code[:cursor], inName))
+	end = len(code) - len(strings.TrimLeftFunc(code[cursor:], inName))
+	return start, end
 }

@@ -12,14 +12,14 @@ import (
 	"time"
 )
 
-// metricsTime limits the time in which all nodes must send their metrics.
-const metricsTime = 30 * time.Second
+// metricsTimeout limits the time in which all nodes must send their metrics.
+const metricsTimeout = 30 * time.Second
 
 // allocations is a number of objects on the heap of Go programs, and their size.
 type allocations struct{ objects, bytes float64 }
 
 func (a allocations) minus(b allocations) allocations {
-	return allocations{a.objects - b.objects, a.bytes - b.bytes}
+	return allocations{objects: a.objects - b.objects, bytes: a.bytes - b.bytes}
 }
 
 // nodeMetrics reads the counters of the Go runtime from the metrics of the nodes.
@@ -46,14 +46,15 @@ func (m nodeMetrics) start(ctx context.Context) (since func() (allocations, erro
 		if err != nil {
 			return allocations{}, err
 		}
-		used := last.minus(second).minus(second.minus(first))
-		return allocations{max(used.objects, 0), max(used.bytes, 0)}, nil
+		costOfRead := second.minus(first)
+		used := last.minus(second).minus(costOfRead)
+		return allocations{objects: max(used.objects, 0), bytes: max(used.bytes, 0)}, nil
 	}
 }
 
 // read returns what all nodes have allocated since they started.
 func (m nodeMetrics) read(ctx context.Context) (sum allocations, err error) {
-	ctx, cancel := context.WithTimeout(ctx, metricsTime)
+	ctx, cancel := context.WithTimeout(ctx, metricsTimeout)
 	defer cancel()
 	for _, addr := range m.addrs {
 		a, err := m.readNode(ctx, addr)
@@ -67,24 +68,24 @@ func (m nodeMetrics) read(ctx context.Context) (sum allocations, err error) {
 }
 
 func (m nodeMetrics) readNode(ctx context.Context, addr string) (allocations, error) {
-	q, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+"/metrics", nil)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+"/metrics", nil)
 	if err != nil {
 		return allocations{}, err
 	}
 	if m.token != "" {
-		q.Header.Set("Authorization", "Bearer "+m.token)
+		req.Header.Set("Authorization", "Bearer "+m.token)
 	}
 	// This transport uses no proxy. Compression would cost the node a megabyte, but not at each
 	// request, which would distort the difference.
-	r, err := (&http.Transport{DisableKeepAlives: true, DisableCompression: true}).RoundTrip(q)
+	resp, err := (&http.Transport{DisableKeepAlives: true, DisableCompression: true}).RoundTrip(req)
 	if err != nil {
 		return allocations{}, err
 	}
-	defer r.Body.Close()
-	if r.StatusCode != http.StatusOK {
-		return allocations{}, fmt.Errorf("the node answers %s", r.Status)
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return allocations{}, fmt.Errorf("the node answers %s", resp.Status)
 	}
-	return parseAllocations(r.Body)
+	return parseAllocations(resp.Body)
 }
 
 // parseAllocations reads metrics in the text format of Prometheus.

@@ -16,7 +16,8 @@ import (
 	"farm/tasks"
 )
 
-// Settings configure a measurement.
+// Settings configure a measurement. Each case (see cases.go) is measured with each number in
+// InFlight, in several runs. The value after "0:" or "empty:" is the default.
 type Settings struct {
 	Dir      string        // parent of the temporary folder; empty: the system's default
 	Binary   string        // path of the farm command; empty: this program
@@ -86,32 +87,32 @@ var ErrWrong = errors.New("the farm gave wrong answers")
 // MaxInFlight is the maximum number of simultaneous calls. A client has capacity for no more.
 const MaxInFlight = 8000
 
-// drainTime is the maximum time to wait for unfinished calls at the end of a run.
-const drainTime = time.Minute
+// drainTimeout is the maximum time to wait for unfinished calls at the end of a run.
+const drainTimeout = time.Minute
 
-func (o *Settings) defaults() error {
-	if o.Nodes == 0 {
-		o.Nodes = 3
+func (s *Settings) applyDefaults() error {
+	if s.Nodes == 0 {
+		s.Nodes = 3
 	}
-	if o.Run == 0 {
-		o.Run = time.Second
+	if s.Run == 0 {
+		s.Run = time.Second
 	}
-	if o.Runs == 0 {
-		o.Runs = 3
+	if s.Runs == 0 {
+		s.Runs = 3
 	}
-	if len(o.InFlight) == 0 {
-		o.InFlight = []int{1, 16, 256, 4096}
+	if len(s.InFlight) == 0 {
+		s.InFlight = []int{1, 16, 256, 4096}
 	}
-	if len(o.Workers) == 0 {
-		o.Workers = []int{1000, 5000}
+	if len(s.Workers) == 0 {
+		s.Workers = []int{1000, 5000}
 	}
-	if slices.Min(o.Workers) < 1 {
-		return fmt.Errorf("the number of workers is %d, but must be positive", slices.Min(o.Workers))
+	if slices.Min(s.Workers) < 1 {
+		return fmt.Errorf("the number of workers is %d, but must be positive", slices.Min(s.Workers))
 	}
-	if o.Logf == nil {
-		o.Logf = func(string, ...any) {}
+	if s.Logf == nil {
+		s.Logf = func(string, ...any) {}
 	}
-	for _, name := range o.Only {
+	for _, name := range s.Only {
 		if !HasCase(name) {
 			return fmt.Errorf("unknown case %q: use %s or %s", name, strings.Join(Cases(), ", "), workersCase)
 		}
@@ -121,46 +122,49 @@ func (o *Settings) defaults() error {
 
 // Run measures a new local farm. If ctx ends first, Run returns the error and the results
 // so far.
-func Run(ctx context.Context, o Settings) (*Measurement, error) {
-	if err := o.defaults(); err != nil {
+func Run(ctx context.Context, settings Settings) (*Measurement, error) {
+	if err := settings.applyDefaults(); err != nil {
 		return nil, err
 	}
-	dir, err := os.MkdirTemp(o.Dir, "farm-bench-")
+	dir, err := os.MkdirTemp(settings.Dir, "farm-bench-")
 	if err != nil {
 		return nil, err
 	}
 	defer os.RemoveAll(dir)
-	r := &Measurement{CPUs: runtime.NumCPU(), Go: runtime.Version(), Nodes: o.Nodes}
-	if r.Fsync, err = measureFsync(ctx, dir, o.Run); err != nil {
-		return r, err
+	report := &Measurement{CPUs: runtime.NumCPU(), Go: runtime.Version(), Nodes: settings.Nodes}
+	if report.Fsync, err = measureFsync(ctx, dir, settings.Run); err != nil {
+		return report, err
 	}
-	if len(o.Only) == 0 || slices.ContainsFunc(o.Only, func(name string) bool { return name != workersCase }) {
-		farm, err := o.startFarm(ctx, dir)
+	// The case "workers" starts farms of its own. All other cases share one farm.
+	isUsualCase := func(name string) bool { return name != workersCase }
+	if len(settings.Only) == 0 || slices.ContainsFunc(settings.Only, isUsualCase) {
+		farm, err := settings.startFarm(ctx, dir)
 		if err != nil {
-			return r, err
+			return report, err
 		}
-		if err := errors.Join(r.measure(ctx, &o, farm), farm.Stop()); err != nil {
-			return r, err
+		if err := errors.Join(report.measure(ctx, &settings, farm), farm.Stop()); err != nil {
+			return report, err
 		}
 	}
-	if !slices.Contains(o.Only, workersCase) {
-		return r, nil
+	if !slices.Contains(settings.Only, workersCase) {
+		return report, nil
 	}
-	for _, n := range o.Workers {
-		res, err := measureWorkers(ctx, &o, dir, n)
+	for _, workers := range settings.Workers {
+		result, err := measureWorkers(ctx, &settings, dir, workers)
 		if err != nil {
-			return r, fmt.Errorf("%d workers: %w", n, err)
+			return report, fmt.Errorf("%d workers: %w", workers, err)
 		}
-		r.Workers = append(r.Workers, res)
+		report.Workers = append(report.Workers, result)
 	}
-	return r, nil
+	return report, nil
 }
 
-func (o *Settings) startFarm(ctx context.Context, dir string) (*localfarm.Cluster, error) {
-	return localfarm.Start(ctx, localfarm.ClusterOptions{Dir: dir, Binary: o.Binary, Nodes: o.Nodes, Args: o.NodeArgs, Open: o.Open})
+func (s *Settings) startFarm(ctx context.Context, dir string) (*localfarm.Cluster, error) {
+	return localfarm.Start(ctx, localfarm.ClusterOptions{Dir: dir, Binary: s.Binary, Nodes: s.Nodes, Args: s.NodeArgs, Open: s.Open})
 }
 
-func (r *Measurement) measure(ctx context.Context, o *Settings, farm *localfarm.Cluster) error {
+// measure runs the selected cases on a farm, and adds their results to m.
+func (m *Measurement) measure(ctx context.Context, settings *Settings, farm *localfarm.Cluster) error {
 	client, err := tasks.Options{Token: farm.Token()}.Dial(ctx, farm.Addrs()...)
 	if err != nil {
 		return err
@@ -172,77 +176,81 @@ func (r *Measurement) measure(ctx context.Context, o *Settings, farm *localfarm.
 	}
 	procs := watchProcesses(pids)
 	defer procs.stop()
-	metrics := nodeMetrics{farm.HTTPAddrs(), farm.Token()}
+	metrics := nodeMetrics{addrs: farm.HTTPAddrs(), token: farm.Token()}
 	for _, c := range cases {
-		if len(o.Only) > 0 && !slices.Contains(o.Only, c.name) {
+		if len(settings.Only) > 0 && !slices.Contains(settings.Only, c.name) {
 			continue
 		}
 		load, check, err := c.prepare(ctx, client)
 		if err != nil {
 			return fmt.Errorf("%s: %w", c.name, err)
 		}
-		for _, n := range o.InFlight {
-			res, err := measureCase(ctx, o, procs, metrics, load, n)
+		for _, inFlight := range settings.InFlight {
+			result, err := measureCase(ctx, settings, procs, metrics, load, inFlight)
 			if err != nil {
-				return fmt.Errorf("%s with %d in flight: %w", c.name, n, err)
+				return fmt.Errorf("%s with %d in flight: %w", c.name, inFlight, err)
 			}
-			res.Case = c.name
-			r.Results = append(r.Results, res)
-			o.Logf("%-11s %5d in flight  %8.0f/s  p50 %.2f ms  p99 %.2f ms", c.name, n, res.PerSecond, res.P50, res.P99)
+			result.Case = c.name
+			m.Results = append(m.Results, result)
+			settings.Logf("%-11s %5d in flight  %8.0f/s  p50 %.2f ms  p99 %.2f ms", c.name, inFlight, result.PerSecond, result.P50, result.P99)
 		}
 		if err := check(ctx); err != nil {
 			return fmt.Errorf("%s: %w", c.name, err)
 		}
 	}
-	r.Memory = procs.peaks()
+	m.Memory = procs.peaks()
 	return nil
 }
 
-// asyncCall starts one call. When the call ends, done is called once with its error.
+// asyncCall starts one call. When the call ends, done is called once with its error. If the
+// call cannot be sent, asyncCall returns an error instead.
 type asyncCall func(ctx context.Context, done func(error)) error
 
-// measurement contains the results of one run.
-type measurement struct {
+// runResult contains the results of one run.
+type runResult struct {
 	perSecond, p50, p99, cpu float64
 	calls, errors            int64
 	firstError               error
 }
 
-func measureCase(ctx context.Context, o *Settings, procs *processes, metrics nodeMetrics, load asyncCall, inFlight int) (CaseResult, error) {
-	if _, err := measureRun(ctx, procs, load, inFlight, o.Run/2); err != nil { // warm up
+// measureCase measures several runs with the same number of calls in flight, and combines them.
+func measureCase(ctx context.Context, settings *Settings, procs *processMonitor, metrics nodeMetrics, load asyncCall, inFlight int) (CaseResult, error) {
+	if _, err := measureRun(ctx, procs, load, inFlight, settings.Run/2); err != nil { // warm up
 		return CaseResult{}, err
 	}
-	var runs []measurement
-	res := CaseResult{InFlight: inFlight}
-	allocated := metrics.start(ctx)
-	for range o.Runs {
-		x, err := measureRun(ctx, procs, load, inFlight, o.Run)
+	var runs []runResult
+	result := CaseResult{InFlight: inFlight}
+	allocatedSinceStart := metrics.start(ctx)
+	for range settings.Runs {
+		run, err := measureRun(ctx, procs, load, inFlight, settings.Run)
 		if err != nil {
-			return res, err
+			return result, err
 		}
-		runs = append(runs, x)
-		res.Calls += x.calls
-		res.Errors += x.errors
+		runs = append(runs, run)
+		result.Calls += run.calls
+		result.Errors += run.errors
 	}
-	used, err := allocated()
+	used, err := allocatedSinceStart()
 	if err != nil {
-		o.Logf("allocations are not counted: %v", err)
+		settings.Logf("allocations are not counted: %v", err)
 	}
-	res.Allocations, res.AllocatedBytes = used.objects/float64(res.Calls), used.bytes/float64(res.Calls)
-	of := func(f func(measurement) float64) []float64 {
-		out := make([]float64, len(runs))
-		for i, x := range runs {
-			out[i] = f(x)
+	result.Allocations = used.objects / float64(result.Calls)
+	result.AllocatedBytes = used.bytes / float64(result.Calls)
+	sortedValues := func(field func(runResult) float64) []float64 {
+		values := make([]float64, len(runs))
+		for i, run := range runs {
+			values[i] = field(run)
 		}
-		slices.Sort(out)
-		return out
+		slices.Sort(values)
+		return values
 	}
-	rates := of(func(x measurement) float64 { return x.perSecond })
-	res.PerSecond, res.Slowest, res.Fastest = median(rates), rates[0], rates[len(rates)-1]
-	res.P50 = median(of(func(x measurement) float64 { return x.p50 }))
-	res.P99 = median(of(func(x measurement) float64 { return x.p99 }))
-	res.CPU = median(of(func(x measurement) float64 { return x.cpu }))
-	return res, nil
+	rates := sortedValues(func(run runResult) float64 { return run.perSecond })
+	result.PerSecond = median(rates)
+	result.Slowest, result.Fastest = rates[0], rates[len(rates)-1]
+	result.P50 = median(sortedValues(func(run runResult) float64 { return run.p50 }))
+	result.P99 = median(sortedValues(func(run runResult) float64 { return run.p99 }))
+	result.CPU = median(sortedValues(func(run runResult) float64 { return run.cpu }))
+	return result, nil
 }
 
 // generator keeps a fixed number of calls in flight for some time.
@@ -258,38 +266,43 @@ type generator struct {
 	latencies  []time.Duration
 }
 
-// measureRun keeps inFlight calls in flight for the duration d, and waits until the last
-// one ends.
-func measureRun(ctx context.Context, procs *processes, load asyncCall, inFlight int, d time.Duration) (measurement, error) {
+// measureRun keeps inFlight calls in flight for a duration, and waits until the last one ends.
+func measureRun(ctx context.Context, procs *processMonitor, load asyncCall, inFlight int, duration time.Duration) (runResult, error) {
 	before := procs.cpu()
-	begun := time.Now()
-	g := &generator{ctx: ctx, call: load, until: begun.Add(d)}
+	start := time.Now()
+	g := &generator{ctx: ctx, call: load, until: start.Add(duration)}
 	g.inFlight.Add(inFlight)
 	for range inFlight {
 		g.callNext()
 	}
 	idle := make(chan struct{})
-	go func() { g.inFlight.Wait(); close(idle) }()
-	limit := time.NewTimer(d + drainTime)
+	go func() {
+		g.inFlight.Wait()
+		close(idle)
+	}()
+	limit := time.NewTimer(duration + drainTimeout)
 	defer limit.Stop()
 	select {
 	case <-idle:
 	case <-ctx.Done():
-		return measurement{}, context.Cause(ctx)
+		return runResult{}, context.Cause(ctx)
 	case <-limit.C:
-		return measurement{}, fmt.Errorf("some calls have no answer %v after the end of the run", drainTime)
+		return runResult{}, fmt.Errorf("some calls have no answer %v after the end of the run", drainTimeout)
 	}
-	passed := time.Since(begun)
+	elapsed := time.Since(start)
 	calls := int64(len(g.latencies))
 	if calls == 0 {
-		return measurement{}, fmt.Errorf("no call succeeded: %w", g.firstError)
+		return runResult{}, fmt.Errorf("no call succeeded: %w", g.firstError)
 	}
 	slices.Sort(g.latencies)
-	return measurement{
-		perSecond: float64(calls) / passed.Seconds(),
-		p50:       milliseconds(g.latencies[calls/2]), p99: milliseconds(g.latencies[calls*99/100]),
-		cpu:   (procs.cpu() - before).Seconds() * 10_000 / float64(calls),
-		calls: calls, errors: g.errors.Load(), firstError: g.firstError,
+	return runResult{
+		perSecond:  float64(calls) / elapsed.Seconds(),
+		p50:        milliseconds(g.latencies[calls/2]),
+		p99:        milliseconds(g.latencies[calls*99/100]),
+		cpu:        (procs.cpu() - before).Seconds() * 10_000 / float64(calls),
+		calls:      calls,
+		errors:     g.errors.Load(),
+		firstError: g.firstError,
 	}, nil
 }
 

@@ -106,7 +106,7 @@ func keepsCallsInFlight(t *testing.T) {
 	}
 }
 
-func watch(t *testing.T) *processes {
+func watch(t *testing.T) *processMonitor {
 	p := watchProcesses([]int{os.Getpid()})
 	t.Cleanup(p.stop)
 	return p

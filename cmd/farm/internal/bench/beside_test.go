@@ -34,7 +34,7 @@ func BenchmarkTasksBesideTransfer(b *testing.B) {
 	client, err := tasks.Options{Token: cluster.Token()}.Dial(b.Context(), cluster.Addrs()...)
 	noError(b, err)
 	defer client.Close()
-	call, stop, err := handler(b.Context(), client)
+	call, stop, err := prepareHandler(b.Context(), client)
 	noError(b, err)
 	defer func() { noError(b, stop(context.Background())) }()
 

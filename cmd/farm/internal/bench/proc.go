@@ -23,18 +23,19 @@ const ticksPerSecond = 100
 // sampleInterval is the time between two measurements of memory.
 const sampleInterval = 500 * time.Millisecond
 
-// processes measures the nodes and all processes that they start.
-type processes struct {
-	nodes   []int
-	ended   chan struct{}
-	sampler sync.WaitGroup
+// processMonitor measures the nodes and all processes that they start.
+type processMonitor struct {
+	nodePIDs []int
+	ended    chan struct{}
+	sampler  sync.WaitGroup
 
 	mu   sync.Mutex
 	peak Memory
 }
 
-func watchProcesses(nodes []int) *processes {
-	p := &processes{nodes: nodes, ended: make(chan struct{})}
+// watchProcesses samples the memory of the nodes with these process IDs until stop is called.
+func watchProcesses(nodes []int) *processMonitor {
+	p := &processMonitor{nodePIDs: nodes, ended: make(chan struct{})}
 	p.sampler.Go(func() {
 		tick := time.NewTicker(sampleInterval)
 		defer tick.Stop()
@@ -50,7 +51,7 @@ func watchProcesses(nodes []int) *processes {
 	return p
 }
 
-func (p *processes) stop() {
+func (p *processMonitor) stop() {
 	close(p.ended)
 	p.sampler.Wait()
 }
@@ -103,6 +104,7 @@ func readStat(pid string, buf []byte) []byte {
 // parseStat parses /proc/PID/stat. The name in parentheses can contain any character.
 func parseStat(b []byte) (st procStat, err error) {
 	fields := strings.Fields(string(b[bytes.LastIndexByte(b, ')')+1:]))
+	// These are indexes of the fields after the name. See proc_pid_stat(5).
 	const ppid, utime, stime, cutime, cstime, rss = 1, 11, 12, 13, 14, 21
 	if len(fields) <= rss {
 		return st, fmt.Errorf("stat has %d fields", len(fields))
@@ -126,15 +128,16 @@ func parseStat(b []byte) (st procStat, err error) {
 }
 
 // descendants returns the IDs of all processes below roots, without roots.
-func descendants(all map[int]procStat, roots []int) []int {
+func descendants(stats map[int]procStat, roots []int) []int {
+	const initPID = 1
 	var out []int
-	for pid := range all {
-		for up := all[pid].parent; up > 1; up = all[up].parent {
-			if slices.Contains(roots, up) {
+	for pid := range stats {
+		for ancestor := stats[pid].parent; ancestor > initPID; ancestor = stats[ancestor].parent {
+			if slices.Contains(roots, ancestor) {
 				out = append(out, pid)
 				break
 			}
-			if _, ok := all[up]; !ok {
+			if _, ok := stats[ancestor]; !ok {
 				break
 			}
 		}
@@ -143,23 +146,24 @@ func descendants(all map[int]procStat, roots []int) []int {
 }
 
 // cpu returns the CPU time that the nodes and their children have used so far.
-func (p *processes) cpu() time.Duration {
-	all := readStats()
+func (p *processMonitor) cpu() time.Duration {
+	stats := readStats()
 	var sum time.Duration
-	for _, pid := range append(descendants(all, p.nodes), p.nodes...) {
-		sum += all[pid].cpu
+	for _, pid := range append(descendants(stats, p.nodePIDs), p.nodePIDs...) {
+		sum += stats[pid].cpu
 	}
 	return sum
 }
 
-func (p *processes) sample() {
-	all := readStats()
+// sample raises the peaks of memory to the present values.
+func (p *processMonitor) sample() {
+	stats := readStats()
 	var node, children int64
-	for _, pid := range p.nodes {
-		node = max(node, all[pid].rss)
+	for _, pid := range p.nodePIDs {
+		node = max(node, stats[pid].rss)
 	}
-	for _, pid := range descendants(all, p.nodes) {
-		children += all[pid].rss
+	for _, pid := range descendants(stats, p.nodePIDs) {
+		children += stats[pid].rss
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -167,14 +171,14 @@ func (p *processes) sample() {
 	p.peak.Children = max(p.peak.Children, children)
 }
 
-func (p *processes) peaks() Memory {
+func (p *processMonitor) peaks() Memory {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.peak
 }
 
 // measureFsync repeatedly appends 4 KiB to a file and syncs it.
-func measureFsync(ctx context.Context, dir string, d time.Duration) (Fsync, error) {
+func measureFsync(ctx context.Context, dir string, duration time.Duration) (Fsync, error) {
 	f, err := os.CreateTemp(dir, "fsync-")
 	if err != nil {
 		return Fsync{}, err
@@ -182,22 +186,22 @@ func measureFsync(ctx context.Context, dir string, d time.Duration) (Fsync, erro
 	defer os.Remove(f.Name())
 	defer f.Close()
 	page := make([]byte, 4<<10)
-	var took []time.Duration
-	begun := time.Now()
-	for time.Since(begun) < d && ctx.Err() == nil {
-		one := time.Now()
+	var latencies []time.Duration
+	start := time.Now()
+	for time.Since(start) < duration && ctx.Err() == nil {
+		writeStart := time.Now()
 		if _, err := f.Write(page); err != nil {
 			return Fsync{}, err
 		}
 		if err := disk.SyncData(f); err != nil {
 			return Fsync{}, err
 		}
-		took = append(took, time.Since(one))
+		latencies = append(latencies, time.Since(writeStart))
 	}
 	if ctx.Err() != nil {
 		return Fsync{}, context.Cause(ctx)
 	}
-	rate := float64(len(took)) / time.Since(begun).Seconds()
-	slices.Sort(took)
-	return Fsync{PerSecond: rate, P50: milliseconds(took[len(took)/2]), P99: milliseconds(took[len(took)*99/100])}, nil
+	rate := float64(len(latencies)) / time.Since(start).Seconds()
+	slices.Sort(latencies)
+	return Fsync{PerSecond: rate, P50: milliseconds(latencies[len(latencies)/2]), P99: milliseconds(latencies[len(latencies)*99/100])}, nil
 }

@@ -40,80 +40,86 @@ type WorkersResult struct {
 }
 
 const (
-	// Tasks sleep for shortNap with up to shortNapWorkers, and for longNap with more.
-	shortNap, longNap = time.Second, 10 * time.Second
-	shortNapWorkers   = 1000
-	recoveredShare    = 0.95 // of WorkersResult.Busy, from which the farm has recovered
-	phaseLimit        = 2 * time.Minute
-	pollInterval      = 200 * time.Millisecond
-	submitBatch       = 500
+	// Tasks sleep for shortTaskTime with up to maxShortTaskWorkers, and for longTaskTime with more.
+	shortTaskTime, longTaskTime = time.Second, 10 * time.Second
+	maxShortTaskWorkers         = 1000
+	recoveredShare              = 0.95 // of WorkersResult.Busy, from which the farm has recovered
+	phaseTimeout                = 2 * time.Minute
+	pollInterval                = 200 * time.Millisecond
+	submitBatch                 = 500
 )
 
-// fleet is a farm with workers in this process.
+// fleet is a local farm together with many workers that run in this process.
 type fleet struct {
 	farm   *localfarm.Cluster
 	client *tasks.Client
-	size   int
-	nap    time.Duration
-	fail   context.CancelCauseFunc // ends the measurement
-	active sync.WaitGroup
+	// size is the number of workers, and taskTime the time for which each task sleeps.
+	size       int
+	taskTime   time.Duration
+	fail       context.CancelCauseFunc // ends the measurement
+	goroutines sync.WaitGroup
 
-	mu      sync.Mutex
-	starts  []time.Time // of all attempts, in order
-	started map[int]bool
+	mu           sync.Mutex
+	starts       []time.Time  // of all attempts, in order
+	startedTasks map[int]bool // by the number of the task
 }
 
-// measureWorkers measures a number of workers on a farm of their own.
-func measureWorkers(ctx context.Context, o *Settings, parent string, size int) (r WorkersResult, err error) {
+// measureWorkers measures a number of workers on a farm of their own, in four phases: the
+// workers connect, are idle, run tasks, and recover from the death of the leader.
+func measureWorkers(ctx context.Context, settings *Settings, parent string, size int) (result WorkersResult, err error) {
 	dir, err := os.MkdirTemp(parent, "workers-")
 	if err != nil {
-		return r, err
+		return result, err
 	}
-	f := &fleet{size: size, nap: shortNap, started: map[int]bool{}}
-	if size > shortNapWorkers {
-		f.nap = longNap
+	f := &fleet{size: size, taskTime: shortTaskTime, startedTasks: map[int]bool{}}
+	if size > maxShortTaskWorkers {
+		f.taskTime = longTaskTime
 	}
-	if f.farm, err = o.startFarm(ctx, dir); err != nil {
-		return r, err
+	if f.farm, err = settings.startFarm(ctx, dir); err != nil {
+		return result, err
 	}
 	defer func() { err = errors.Join(err, f.farm.Stop()) }()
 	if f.client, err = f.dial(ctx); err != nil {
-		return r, err
+		return result, err
 	}
 	defer f.client.Close()
-	defer f.active.Wait()
+	defer f.goroutines.Wait()
 	ctx, f.fail = context.WithCancelCause(ctx)
 	defer f.fail(nil)
-	r = WorkersResult{Workers: size, Task: f.nap.Seconds()}
-	for _, phase := range []func(context.Context, *Settings, *WorkersResult) error{f.connect, f.idle, f.busy, f.killLeader} {
-		if err := phase(ctx, o, &r); err != nil {
-			return r, err
+	result = WorkersResult{Workers: size, Task: f.taskTime.Seconds()}
+	phases := []func(context.Context, *Settings, *WorkersResult) error{
+		f.measureConnect, f.measureIdle, f.measureBusy, f.measureRecovery,
+	}
+	for _, phase := range phases {
+		if err := phase(ctx, settings, &result); err != nil {
+			return result, err
 		}
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	r.Repeated = len(f.starts) - len(f.started)
-	return r, nil
+	result.Repeated = len(f.starts) - len(f.startedTasks)
+	return result, nil
 }
 
 func (f *fleet) dial(ctx context.Context) (*tasks.Client, error) {
-	return tasks.Options{Token: f.farm.Token(), Timeout: phaseLimit}.Dial(ctx, f.farm.Addrs()...)
+	return tasks.Options{Token: f.farm.Token(), Timeout: phaseTimeout}.Dial(ctx, f.farm.Addrs()...)
 }
 
-// connect starts all workers at once.
-func (f *fleet) connect(ctx context.Context, o *Settings, r *WorkersResult) error {
+// measureConnect starts all workers at once.
+func (f *fleet) measureConnect(ctx context.Context, settings *Settings, result *WorkersResult) error {
 	mux := tasks.NewMux()
-	nap.Handle(mux, func(attempt context.Context, number int) (int, error) {
+	napHandler.Handle(mux, func(attempt context.Context, number int) (int, error) {
 		f.mu.Lock()
-		f.starts, f.started[number] = append(f.starts, time.Now()), true
+		f.starts = append(f.starts, time.Now())
+		f.startedTasks[number] = true
 		f.mu.Unlock()
-		return 0, sleep(attempt, f.nap)
+		return 0, sleep(attempt, f.taskTime)
 	})
 	// At the end, each worker would log that it interrupts its handler, and so bury the results.
 	options := tasks.WorkerOptions{Slots: 1, DrainTimeout: time.Millisecond, Logger: slog.New(slog.DiscardHandler)}
 	begun := time.Now()
 	for range f.size {
-		f.active.Go(func() {
+		f.goroutines.Go(func() {
 			c, err := f.dial(ctx)
 			if err == nil {
 				defer c.Close()
@@ -122,92 +128,101 @@ func (f *fleet) connect(ctx context.Context, o *Settings, r *WorkersResult) erro
 			f.fail(fmt.Errorf("a worker has ended: %w", err))
 		})
 	}
-	if _, err := f.await(ctx, "all workers are connected", func() bool { return true }); err != nil {
+	if _, err := f.awaitConnected(ctx); err != nil {
 		return err
 	}
-	r.Connect = time.Since(begun).Seconds()
-	o.Logf("%d workers: connected after %.1f s", f.size, r.Connect)
+	result.Connect = time.Since(begun).Seconds()
+	settings.Logf("%d workers: connected after %.1f s", f.size, result.Connect)
 	return nil
 }
 
-// await waits until all workers are connected and ready returns true. It returns the number of the
-// leader.
-func (f *fleet) await(ctx context.Context, what string, ready func() bool) (leader int, err error) {
-	for limit := time.Now().Add(phaseLimit); time.Now().Before(limit); {
+// awaitConnected waits until all workers are connected, and returns the index of the leader.
+func (f *fleet) awaitConnected(ctx context.Context) (leader int, err error) {
+	return f.await(ctx, "all workers are connected", func() bool { return true })
+}
+
+// await is like awaitConnected, but also waits for a condition.
+func (f *fleet) await(ctx context.Context, description string, condition func() bool) (leader int, err error) {
+	for deadline := time.Now().Add(phaseTimeout); time.Now().Before(deadline); {
 		status, err := f.client.Status(ctx)
 		if ctx.Err() != nil {
 			return 0, context.Cause(ctx)
 		} else if err != nil {
 			return 0, err
 		}
-		up := len(slices.DeleteFunc(status.Workers, func(w tasks.WorkerStatus) bool { return w.Node != "" || w.State != "ready" }))
+		// The nodes have workers of their own, which do not count.
+		readyWorkers := len(slices.DeleteFunc(status.Workers, func(w tasks.WorkerStatus) bool { return w.Node != "" || w.State != "ready" }))
 		leader = slices.IndexFunc(f.farm.Nodes(), func(n localfarm.NodeAddresses) bool { return n.ID == status.Leader })
-		if up == f.size && leader >= 0 && ready() {
+		if readyWorkers == f.size && leader >= 0 && condition() {
 			return leader, nil
 		}
 		if err := sleep(ctx, pollInterval); err != nil {
 			return 0, err
 		}
 	}
-	return 0, fmt.Errorf("waited %v until %s", phaseLimit, what)
+	return 0, fmt.Errorf("waited %v until %s", phaseTimeout, description)
 }
 
-// watchLeader sleeps for the duration settle, and then measures the leader's process for the
-// duration d. It returns the usage, and the beginning and end of the measurement.
-func (f *fleet) watchLeader(ctx context.Context, settle, d time.Duration) (used procStat, from, to time.Time, err error) {
-	leader, err := f.await(ctx, "all workers are connected", func() bool { return true })
+// measureLeader sleeps for a delay, and then measures the leader's process for a duration. It
+// returns the usage, and the beginning and end of the measurement.
+func (f *fleet) measureLeader(ctx context.Context, delay, duration time.Duration) (used procStat, from, to time.Time, err error) {
+	leader, err := f.awaitConnected(ctx)
 	if err != nil {
 		return used, from, to, err
 	}
-	if err := sleep(ctx, settle); err != nil {
+	if err := sleep(ctx, delay); err != nil {
 		return used, from, to, err
 	}
 	pid := f.farm.PID(leader)
 	before, from := readStats()[pid], time.Now()
-	err = sleep(ctx, d)
+	err = sleep(ctx, duration)
 	used = readStats()[pid]
 	used.cpu -= before.cpu
 	return used, from, time.Now(), err
 }
 
-// idle measures the leader for at least two heartbeats of each worker.
-func (f *fleet) idle(ctx context.Context, o *Settings, r *WorkersResult) error {
-	d := max(o.Run*time.Duration(o.Runs), time.Duration(leaderstream.Pace(f.size+o.Nodes))*time.Second)
-	used, from, to, err := f.watchLeader(ctx, d/2, d)
+// measureIdle measures the leader for at least two heartbeats of each worker. With more workers,
+// the heartbeats are rarer by the factor leaderstream.Pace.
+func (f *fleet) measureIdle(ctx context.Context, settings *Settings, result *WorkersResult) error {
+	duration := max(settings.Run*time.Duration(settings.Runs), time.Duration(leaderstream.Pace(f.size+settings.Nodes))*time.Second)
+	used, from, to, err := f.measureLeader(ctx, duration/2, duration)
 	if err != nil {
 		return err
 	}
-	r.IdleCPU, r.IdleMemory = used.cpu.Seconds()/to.Sub(from).Seconds(), used.rss
-	o.Logf("%d workers: the idle leader uses %.1f %% of a core and %d MiB", f.size, 100*r.IdleCPU, r.IdleMemory>>20)
+	result.IdleCPU = used.cpu.Seconds() / to.Sub(from).Seconds()
+	result.IdleMemory = used.rss
+	settings.Logf("%d workers: the idle leader uses %.1f %% of a core and %d MiB", f.size, 100*result.IdleCPU, result.IdleMemory>>20)
 	return nil
 }
 
-// busy begins to submit tasks, and measures for at least two tasks of each worker.
-func (f *fleet) busy(ctx context.Context, o *Settings, r *WorkersResult) error {
-	f.active.Go(func() { f.fail(f.feed(ctx)) })
+// measureBusy begins to submit tasks, and measures for at least two tasks of each worker.
+func (f *fleet) measureBusy(ctx context.Context, settings *Settings, result *WorkersResult) error {
+	f.goroutines.Go(func() { f.fail(f.keepSubmitting(ctx)) })
 	if _, err := f.await(ctx, "each worker has begun a task", func() bool { return f.tasksStarted() >= f.size }); err != nil {
 		return err
 	}
-	used, from, to, err := f.watchLeader(ctx, 0, max(o.Run*time.Duration(o.Runs), 2*f.nap))
+	used, from, to, err := f.measureLeader(ctx, 0, max(settings.Run*time.Duration(settings.Runs), 2*f.taskTime))
 	if err != nil {
 		return err
 	}
-	r.Busy = f.busyShare(from, to)
-	done := r.Busy * float64(f.size) * float64(to.Sub(from)) / float64(f.nap)
-	r.TaskCPU = milliseconds(used.cpu) / max(done, 1)
-	o.Logf("%d workers: %.1f %% busy with tasks of %v, the leader uses %.2f ms for each", f.size, 100*r.Busy, f.nap, r.TaskCPU)
+	result.Busy = f.busyShare(from, to)
+	tasksDone := result.Busy * float64(f.size) * float64(to.Sub(from)) / float64(f.taskTime)
+	result.TaskCPU = milliseconds(used.cpu) / max(tasksDone, 1)
+	settings.Logf("%d workers: %.1f %% busy with tasks of %v, the leader uses %.2f ms for each", f.size, 100*result.Busy, f.taskTime, result.TaskCPU)
 	return nil
 }
 
-// nap is the handler of the workers. Its input is the number of the task.
-var nap = tasks.Declare[int, int]("nap", tasks.Task{})
+// napHandler is the handler of the workers. Its input is the number of the task.
+var napHandler = tasks.Declare[int, int]("nap", tasks.Task{})
 
-// feed keeps two tasks waiting for each worker until ctx ends.
-func (f *fleet) feed(ctx context.Context) error {
+// keepSubmitting keeps two tasks waiting for each worker until ctx ends.
+func (f *fleet) keepSubmitting(ctx context.Context) error {
 	for submitted := 0; ; {
-		inputs := make([]tasks.Task, min(max(f.tasksStarted()+2*f.size-submitted, 0), submitBatch))
+		waiting := submitted - f.tasksStarted()
+		missing := max(2*f.size-waiting, 0)
+		inputs := make([]tasks.Task, min(missing, submitBatch))
 		for i := range inputs {
-			inputs[i] = nap.Task(submitted + i)
+			inputs[i] = napHandler.Task(submitted + i)
 		}
 		submitted += len(inputs)
 		_, err := f.client.SubmitMany(ctx, inputs)
@@ -220,12 +235,12 @@ func (f *fleet) feed(ctx context.Context) error {
 	}
 }
 
-// killLeader kills the leader under the busy workers.
-func (f *fleet) killLeader(ctx context.Context, o *Settings, r *WorkersResult) error {
-	if o.Nodes < 3 {
+// measureRecovery kills the leader while the workers are busy, and waits until they are busy again.
+func (f *fleet) measureRecovery(ctx context.Context, settings *Settings, result *WorkersResult) error {
+	if settings.Nodes < 3 { // no majority would survive
 		return nil
 	}
-	leader, err := f.await(ctx, "all workers are connected", func() bool { return true })
+	leader, err := f.awaitConnected(ctx)
 	if err != nil {
 		return err
 	}
@@ -235,20 +250,20 @@ func (f *fleet) killLeader(ctx context.Context, o *Settings, r *WorkersResult) e
 	}
 	_, err = f.await(ctx, "the workers are busy again", func() bool {
 		now := time.Now()
-		return now.Sub(killed) > f.nap && f.busyShare(now.Add(-f.nap), now) >= recoveredShare*r.Busy
+		return now.Sub(killed) > f.taskTime && f.busyShare(now.Add(-f.taskTime), now) >= recoveredShare*result.Busy
 	})
 	if err != nil {
 		return err
 	}
-	r.Recovery = time.Since(killed).Seconds()
-	o.Logf("%d workers: busy again %.1f s after the kill of the leader", f.size, r.Recovery)
-	return sleep(ctx, f.nap) // wait, so that a task that starts again still counts in Repeated
+	result.Recovery = time.Since(killed).Seconds()
+	settings.Logf("%d workers: busy again %.1f s after the kill of the leader", f.size, result.Recovery)
+	return sleep(ctx, f.taskTime) // wait, so that a task that starts again still counts in Repeated
 }
 
 func (f *fleet) tasksStarted() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return len(f.started)
+	return len(f.startedTasks)
 }
 
 // busyShare returns the share of a period for which the slots ran tasks. Each attempt counts with
@@ -258,17 +273,20 @@ func (f *fleet) busyShare(from, to time.Time) float64 {
 	defer f.mu.Unlock()
 	var sum time.Duration
 	for _, start := range f.starts {
-		sum += max(min(start.Sub(from)+f.nap, to.Sub(from))-max(start.Sub(from), 0), 0)
+		// The attempt is cut to the period. Both times count from the beginning of the period.
+		begin := max(start.Sub(from), 0)
+		end := min(start.Sub(from)+f.taskTime, to.Sub(from))
+		sum += max(end-begin, 0)
 	}
 	return float64(sum) / float64(to.Sub(from)) / float64(f.size)
 }
 
-// sleep waits for d. It returns the cause if ctx ends earlier.
-func sleep(ctx context.Context, d time.Duration) error {
+// sleep waits for a duration. It returns the cause if ctx ends earlier.
+func sleep(ctx context.Context, duration time.Duration) error {
 	select {
 	case <-ctx.Done():
 		return context.Cause(ctx)
-	case <-time.After(d):
+	case <-time.After(duration):
 		return nil
 	}
 }

@@ -11,7 +11,7 @@ import (
 
 func TestBusyShare(t *testing.T) {
 	at := func(seconds int64) time.Time { return time.Unix(seconds, 0) }
-	f := &fleet{size: 2, nap: 4 * time.Second, starts: []time.Time{at(0), at(7), at(12), at(19), at(30)}}
+	f := &fleet{size: 2, taskTime: 4 * time.Second, starts: []time.Time{at(0), at(7), at(12), at(19), at(30)}}
 	if got := f.busyShare(at(10), at(20)); got != float64(1+4+1)/20 {
 		t.Errorf("the share is %v", got)
 	}

@@ -32,18 +32,19 @@ func (a *actions) auditCommand() *cli.Command {
 }
 
 func (a *actions) runAudit(ctx context.Context, conn *connect.Connection, c *cli.Context, _ []string) error {
-	last, warned := c.Uint64("after"), false
+	last := c.Uint64("after") // number of the last printed event
+	warned := false
 	for {
-		for e, err := range conn.Audit(ctx, last) {
+		for event, err := range conn.Audit(ctx, last) {
 			if err != nil {
 				return err
 			}
-			if e.Number != last+1 && !warned {
+			if event.Number != last+1 && !warned {
 				a.io.Message("some events after number %d have expired", last)
 				warned = true
 			}
-			last = e.Number
-			if err := a.printAuditEvent(c, e); err != nil {
+			last = event.Number
+			if err := a.printAuditEvent(c, event); err != nil {
 				return err
 			}
 		}
@@ -56,10 +57,10 @@ func (a *actions) runAudit(ctx context.Context, conn *connect.Connection, c *cli
 	}
 }
 
-func (a *actions) printAuditEvent(c *cli.Context, e tasks.AuditEvent) error {
-	event := AuditJSON{Number: e.Number, Time: view.Time(e.Time), By: e.By, Action: e.Action, Object: e.Object, Detail: e.Detail}
-	return a.io.PrintObject(c.Bool("json"), event, func() {
-		line := fmt.Sprintf("%-4d %s  %-16s %-17s %s  %s", e.Number, e.Time.Format(time.RFC3339), cmp.Or(e.By, "-"), e.Action, e.Object, e.Detail)
+func (a *actions) printAuditEvent(c *cli.Context, event tasks.AuditEvent) error {
+	asJSON := AuditJSON{Number: event.Number, Time: view.Time(event.Time), By: event.By, Action: event.Action, Object: event.Object, Detail: event.Detail}
+	return a.io.PrintObject(c.Bool("json"), asJSON, func() {
+		line := fmt.Sprintf("%-4d %s  %-16s %-17s %s  %s", event.Number, event.Time.Format(time.RFC3339), cmp.Or(event.By, "-"), event.Action, event.Object, event.Detail)
 		fmt.Fprintln(a.io.Out, present.Visible(strings.TrimSpace(line)))
 	})
 }

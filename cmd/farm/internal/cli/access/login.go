@@ -38,7 +38,7 @@ func (a *actions) loginCommand() *cli.Command {
 				return err
 			}
 			token, err := cmdline.TokenFromFlags(c, "token-file")
-			if token == nil && err == nil {
+			if token == nil && err == nil { // without a flag, update the stored login
 				token, err = credential.Find(addrs)
 			}
 			if err != nil {
@@ -52,6 +52,7 @@ func (a *actions) loginCommand() *cli.Command {
 	}
 }
 
+// login checks a token at the farm, and stores it for the addresses of all nodes.
 func (a *actions) login(ctx context.Context, addrs []string, token credential.Token) error {
 	if token.Role == string(tasks.RoleNode) {
 		return usage.Errorf(`login: this token is for "farm node --token": create one for a user with "farm token create --role ROLE NAME"`)
@@ -61,25 +62,26 @@ func (a *actions) login(ctx context.Context, addrs []string, token credential.To
 		return err
 	}
 	defer client.Close()
-	s, err := client.PeekStatus(ctx, false) // unlike Status, this works with the role "call"
+	const stale = false
+	status, err := client.PeekStatus(ctx, stale) // unlike Status, this works with the role "call"
 	if err != nil {
 		return err
 	}
-	for _, n := range s.Nodes {
+	for _, n := range status.Nodes {
 		if !slices.Contains(addrs, n.API) {
 			addrs = append(addrs, n.API)
 		}
 	}
-	token.Authority = s.Security.Authority
+	token.Authority = status.Security.Authority
 	folder, err := credential.SaveLogin(token, addrs)
 	if err != nil {
 		return fmt.Errorf("store the token: %w", err)
 	}
-	a.io.Message("logged in at %s%s; the token is in %s", addrs[0], view.TokenSummary(s.Security.Token), folder)
+	a.io.Message("logged in at %s%s; the token is in %s", addrs[0], view.TokenSummary(status.Security.Token), folder)
 	if dir, found := datafolder.FindLocal(); found && os.Getenv(cmdline.AddrEnv) == "" {
 		a.io.Message("commands in this folder use the local farm in %s unless you set --addr or %s", dir, cmdline.AddrEnv)
 	}
-	if t, _ := credential.FromEnvironment(); t != nil {
+	if envToken, _ := credential.FromEnvironment(); envToken != nil {
 		a.io.Message("the token in the environment takes precedence: unset %s and %s", credential.TokenVariable, credential.FileVariable)
 	}
 	return nil
@@ -91,12 +93,14 @@ func (a *actions) logoutCommand() *cli.Command {
 		Description: "The default is the farm of the newest login. The token itself stays valid; \"farm token remove\" revokes it.",
 		Action: func(c *cli.Context) error {
 			args, err := cmdline.WantArgs(c, 0, 1)
-			addrs := credential.DefaultFarm()
-			if len(args) == 1 {
-				addrs, err = connect.SplitAddrs(args[0])
-			}
 			if err != nil {
 				return err
+			}
+			addrs := credential.DefaultFarm()
+			if len(args) == 1 {
+				if addrs, err = connect.SplitAddrs(args[0]); err != nil {
+					return err
+				}
 			}
 			if err = credential.RemoveLogin(addrs); errors.Is(err, fs.ErrNotExist) {
 				return errors.New("you are not logged in at this farm")

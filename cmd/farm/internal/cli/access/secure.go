@@ -26,17 +26,19 @@ func (a *actions) secureCommand() *cli.Command {
 	}
 }
 
+// runSecure takes a farm from the mode open (no tokens) through mixed (tokens are optional) to
+// secured (tokens are required). With --mixed it stops at the second mode.
 func (a *actions) runSecure(ctx context.Context, client *tasks.Client, mixed bool) error {
-	s, err := client.Status(ctx)
+	status, err := client.Status(ctx)
 	switch {
 	case err != nil:
 		return err
-	case s.Security.Mode == tasks.ModeSecured:
+	case status.Security.Mode == tasks.ModeSecured:
 		a.io.Message("the farm is already secured")
 		return nil
-	case s.Security.Mode == tasks.ModeMixed && s.Security.Token == nil:
+	case status.Security.Mode == tasks.ModeMixed && status.Security.Token == nil:
 		return fmt.Errorf(`%w: the farm already has tokens: log in first. If nobody has received the first token, run "farm secret recover" on the machine of a node`, tasks.ErrDenied)
-	case s.Security.Mode == tasks.ModeOpen:
+	case status.Security.Mode == tasks.ModeOpen:
 		if client, err = a.createFirstToken(ctx, client); err != nil {
 			return err
 		}

@@ -40,9 +40,9 @@ func (a *actions) tokenCommand() *cli.Command {
 }
 
 func (a *actions) tokenCreateCommand() *cli.Command {
-	var o tasks.TokenOptions
+	var options tasks.TokenOptions
 	var methods []string
-	patterns := func(name, kind string, to *[]string) cli.Flag {
+	patternFlag := func(name, kind string, to *[]string) cli.Flag {
 		return cmdline.ListFlag(name, "limit the token to "+kind+" that match `PATTERN`; may be repeated", func(all []string) error {
 			*to = all
 			return nil
@@ -59,58 +59,71 @@ func (a *actions) tokenCreateCommand() *cli.Command {
 			"A token with --worker can only run \"farm worker\", on any number of machines. Its patterns select the tasks that these workers get.\n\n" +
 			"Limits: In a pattern, * stands for any text. With --ns or --handler, the token applies only to the namespaces and handlers that you list. --method needs --role call.",
 		Flags: cmdline.ClientFlags(
-			&cli.StringFlag{Name: "role", Usage: "give the token the `ROLE` read, run, work or admin. The role call only calls deployed methods", Value: "read", Destination: (*string)(&o.Role)},
+			&cli.StringFlag{Name: "role", Usage: "give the token the `ROLE` read, run, work or admin. The role call only calls deployed methods", Value: "read", Destination: (*string)(&options.Role)},
 			&cli.BoolFlag{Name: "node", Usage: "create a token with which nodes can join"},
 			&cli.BoolFlag{Name: "worker", Usage: "create a token with which workers can join"},
-			&cli.BoolFlag{Name: "once", Usage: "with --node: let only one node join", Destination: &o.Once},
-			&cli.GenericFlag{Name: "expires", Usage: "let the token expire after `TIME`, such as 12h or 30d, or never (default: 90d; with --node 1d)", Value: lifetimeSetter(&o.Lifetime)},
+			&cli.BoolFlag{Name: "once", Usage: "with --node: let only one node join", Destination: &options.Once},
+			&cli.GenericFlag{Name: "expires", Usage: "let the token expire after `TIME`, such as 12h or 30d, or never (default: 90d; with --node 1d)", Value: lifetimeSetter(&options.Lifetime)},
 			cmdline.ListFlag("allow", "let the token start work of the `KIND` programs or commands. The default role is then run; may be repeated", func(words []string) error {
 				allowed, err := kinds.ParseAllowed(words)
-				o.Allow = nil
+				options.Allow = nil
 				for _, name := range allowed {
-					o.Allow = append(o.Allow, string(name))
+					options.Allow = append(options.Allow, string(name))
 				}
 				return err
 			}),
-			patterns("method", "deployed methods, such as Account.Pay,", &methods),
-			patterns("ns", "namespaces", &o.Namespaces), patterns("queue", "queues", &o.Queues), patterns("handler", "handlers", &o.Handlers)),
+			patternFlag("method", "deployed methods, such as Account.Pay,", &methods),
+			patternFlag("ns", "namespaces", &options.Namespaces), patternFlag("queue", "queues", &options.Queues), patternFlag("handler", "handlers", &options.Handlers)),
 		Action: a.farm.Action(0, 1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
-			switch {
-			case c.Bool("node") && c.IsSet("role"):
-				return usage.Errorf("token create: use either --node or --role")
-			case c.Bool("worker") && (c.Bool("node") || c.IsSet("role")):
-				return usage.Errorf("token create: use only one of --worker, --node and --role")
-			case len(methods) > 0 && o.Role != tasks.RoleCall:
-				return usage.Errorf("token create: --method needs --role call")
-			case o.Role == tasks.RoleCall && len(o.Handlers) > 0:
-				return usage.Errorf("token create: the role call has no handlers: use --method")
-			case o.Role == tasks.RoleCall:
-				o.Handlers = methods // with the role "call", these patterns name methods
-			case c.Bool("node"):
-				o.Role = tasks.RoleNode
-			case c.Bool("worker"):
-				o.Role = tasks.RoleWorker
-			case len(o.Allow) > 0 && !c.IsSet("role"):
-				o.Role = tasks.RoleRun
-			}
-			o.Name = strings.Join(args, "")
-			if err := a.io.MakeOutPrivate(); err != nil {
+			if err := chooseRole(c, &options, methods); err != nil {
 				return err
 			}
-			text, info, err := conn.CreateToken(ctx, o)
-			if err != nil {
-				return err
-			}
-			return a.io.PrintObject(c.Bool("json"), jsonToken(info, text), func() {
-				fmt.Fprintln(a.io.Out, text)
-				rights := string(info.Role)
-				if len(info.Allow) > 0 {
-					rights += " and allows " + allowedText(info, " and ")
-				}
-				a.io.Message("token %s has the role %s; it expires: %s", info.ID, rights, view.ExpiryText(info))
-			})
+			options.Name = strings.Join(args, "") // the only argument, or none
+			return a.runTokenCreate(ctx, conn, options, c.Bool("json"))
 		}),
 	}
+}
+
+// chooseRole checks that the flags about the role agree, and completes the options from them.
+// methods has the patterns of --method.
+func chooseRole(c *cli.Context, options *tasks.TokenOptions, methods []string) error {
+	switch {
+	case c.Bool("node") && c.IsSet("role"):
+		return usage.Errorf("token create: use either --node or --role")
+	case c.Bool("worker") && (c.Bool("node") || c.IsSet("role")):
+		return usage.Errorf("token create: use only one of --worker, --node and --role")
+	case len(methods) > 0 && options.Role != tasks.RoleCall:
+		return usage.Errorf("token create: --method needs --role call")
+	case options.Role == tasks.RoleCall && len(options.Handlers) > 0:
+		return usage.Errorf("token create: the role call has no handlers: use --method")
+	case options.Role == tasks.RoleCall:
+		options.Handlers = methods // with the role "call", these patterns name methods
+	case c.Bool("node"):
+		options.Role = tasks.RoleNode
+	case c.Bool("worker"):
+		options.Role = tasks.RoleWorker
+	case len(options.Allow) > 0 && !c.IsSet("role"):
+		options.Role = tasks.RoleRun
+	}
+	return nil
+}
+
+func (a *actions) runTokenCreate(ctx context.Context, conn *connect.Connection, options tasks.TokenOptions, asJSON bool) error {
+	if err := a.io.MakeOutPrivate(); err != nil {
+		return err
+	}
+	text, info, err := conn.CreateToken(ctx, options)
+	if err != nil {
+		return err
+	}
+	return a.io.PrintObject(asJSON, jsonToken(info, text), func() {
+		fmt.Fprintln(a.io.Out, text)
+		rights := string(info.Role)
+		if len(info.Allow) > 0 {
+			rights += " and allows " + allowedText(info, " and ")
+		}
+		a.io.Message("token %s has the role %s; it expires: %s", info.ID, rights, view.ExpiryText(info))
+	})
 }
 
 // allowedText returns the allowances of a token in the words of --allow.
@@ -122,6 +135,7 @@ func allowedText(t *tasks.TokenInfo, separator string) string {
 	return strings.Join(words, separator)
 }
 
+// lifetimeSetter returns the parser of --expires.
 func lifetimeSetter(to *time.Duration) cmdline.Setter {
 	return func(text string) error {
 		d, err := taskopts.ParseDuration(text)
@@ -177,6 +191,12 @@ type TokenJSON struct {
 	Allow      []string `json:"allow,omitempty" about:"kinds of work that it may start by --allow: command, program"`
 }
 
+// jsonToken returns a token as JSON. text is its secret text, which only a new token has.
 func jsonToken(t *tasks.TokenInfo, text string) TokenJSON {
-	return TokenJSON{t.ID, text, t.Name, string(t.Role), t.Namespaces, t.Queues, t.Handlers, t.Once, t.Used, view.Time(t.Created), view.Time(t.Expires), t.Expired, t.By, t.Allow}
+	return TokenJSON{
+		ID: t.ID, Token: text, Name: t.Name, Role: string(t.Role), By: t.By,
+		Namespaces: t.Namespaces, Queues: t.Queues, Handlers: t.Handlers, Allow: t.Allow,
+		Once: t.Once, Used: t.Used,
+		Created: view.Time(t.Created), Expires: view.Time(t.Expires), Expired: t.Expired,
+	}
 }

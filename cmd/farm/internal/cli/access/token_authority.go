@@ -26,18 +26,19 @@ func (a *actions) tokenAuthorityCommand() *cli.Command {
 	}
 }
 
-// runTokenAuthority asks the nodes of addr, or the running local farm if addr is empty.
-func (a *actions) runTokenAuthority(ctx context.Context, addr string) error {
-	addrs, err := connect.SplitAddrs(addr)
+// runTokenAuthority prints the certificate from the first node that sends it. It asks the nodes of
+// addr, or those of the running local farm if addr is empty.
+func (a *actions) runTokenAuthority(ctx context.Context, addr string) (err error) {
+	var addrs []string
 	if addr == "" {
 		dir, _ := datafolder.FindLocal()
-		var local *localfarm.Attachment
-		if local, err = localfarm.Attach(ctx, dir); err == nil {
-			defer local.Release()
-			addrs = local.Addrs
+		local, err := localfarm.Attach(ctx, dir)
+		if err != nil {
+			return err
 		}
-	}
-	if err != nil {
+		defer local.Release()
+		addrs = local.Addrs
+	} else if addrs, err = connect.SplitAddrs(addr); err != nil {
 		return err
 	}
 	token, err := credential.Find(addrs)

@@ -30,9 +30,12 @@ func (a *actions) tokenRemoveCommand() *cli.Command {
 				}
 				a.io.Message("token %s is revoked", id)
 				if statusErr == nil {
-					a.nameStoppedWorkers(before, id)
+					a.reportStoppedWorkers(before, id)
 				}
-				err = errors.Join(statusErr, a.nameStoppedSchedules(ctx, conn, id), a.nameStoppedJobs(ctx, conn, id), a.countUnfinished(ctx, conn, id))
+				err = errors.Join(statusErr,
+					a.reportStoppedSchedules(ctx, conn, id),
+					a.reportStoppedJobs(ctx, conn, id),
+					a.reportUnfinishedTasks(ctx, conn, id))
 				if err != nil { // the other tokens must still be revoked
 					a.io.Message("cannot list all work of token %s: %v", id, err)
 				}
@@ -63,22 +66,22 @@ func (a *actions) tokenHandOverCommand() *cli.Command {
 					return err
 				}
 				a.io.Message("token %s is revoked, and its work belongs to token %s", from, to)
-				a.nameStoppedWorkers(before, from)
+				a.reportStoppedWorkers(before, from)
 			}
 			return nil
 		}),
 	}
 }
 
-func (a *actions) nameStoppedWorkers(s *tasks.Status, token string) {
-	for _, w := range s.Workers {
+func (a *actions) reportStoppedWorkers(status *tasks.Status, token string) {
+	for _, w := range status.Workers {
 		if w.By == token {
 			a.io.Message("worker %s stops serving %s: start it with another token", w.ID, cmp.Or(strings.Join(w.Handlers, ", "), "cells"))
 		}
 	}
 }
 
-func (a *actions) nameStoppedSchedules(ctx context.Context, conn *connect.Connection, token string) error {
+func (a *actions) reportStoppedSchedules(ctx context.Context, conn *connect.Connection, token string) error {
 	list, err := conn.Schedules(ctx)
 	for _, s := range list {
 		if s.By == token {
@@ -91,7 +94,7 @@ func (a *actions) nameStoppedSchedules(ctx context.Context, conn *connect.Connec
 // maxListedJobs is the greatest number of jobs that the farm lists.
 const maxListedJobs = 1000
 
-func (a *actions) nameStoppedJobs(ctx context.Context, conn *connect.Connection, token string) error {
+func (a *actions) reportStoppedJobs(ctx context.Context, conn *connect.Connection, token string) error {
 	// An open job is one whose client still sends inputs.
 	list, err := conn.Jobs(ctx, tasks.JobFilter{State: "open", Limit: maxListedJobs})
 	for _, j := range list {
@@ -102,14 +105,15 @@ func (a *actions) nameStoppedJobs(ctx context.Context, conn *connect.Connection,
 	return err
 }
 
-// countUnfinished tells the user about the tasks of a revoked token. The token of a deployment owns
-// the timers and replies of its objects, which a cancellation of all its tasks would end.
-func (a *actions) countUnfinished(ctx context.Context, conn *connect.Connection, token string) error {
-	total, err := countLive(ctx, conn, tasks.Filter{By: token})
+// reportUnfinishedTasks tells the user about the tasks of a revoked token. It counts the timers of
+// objects separately: they belong to the token of their deployment, and a user who cancelled all
+// tasks of that token would end them too.
+func (a *actions) reportUnfinishedTasks(ctx context.Context, conn *connect.Connection, token string) error {
+	total, err := countUnfinished(ctx, conn, tasks.Filter{By: token})
 	if err != nil || total == 0 {
 		return err
 	}
-	timers, err := countLive(ctx, conn, tasks.Filter{By: token, Source: source.Timer.String()})
+	timers, err := countUnfinished(ctx, conn, tasks.Filter{By: token, Source: source.Timer.String()})
 	if err != nil {
 		return err
 	}
@@ -123,14 +127,15 @@ func (a *actions) countUnfinished(ctx context.Context, conn *connect.Connection,
 	return nil
 }
 
-// countLive counts the queued and running tasks that match a filter without a state.
-func countLive(ctx context.Context, conn *connect.Connection, f tasks.Filter) (total int, err error) {
-	for _, f.State = range []tasks.State{tasks.Queued, tasks.Running} {
-		n, err := conn.Count(ctx, f, "")
+// countUnfinished counts the queued and running tasks that match a filter without a state.
+func countUnfinished(ctx context.Context, conn *connect.Connection, filter tasks.Filter) (total int, err error) {
+	for _, state := range []tasks.State{tasks.Queued, tasks.Running} {
+		filter.State = state
+		count, err := conn.Count(ctx, filter, "")
 		if err != nil {
 			return 0, err
 		}
-		total += n.Tasks
+		total += count.Tasks
 	}
 	return total, nil
 }

@@ -71,11 +71,11 @@ func (a *actions) backupCommand() *cli.Command {
 			}
 			a.farm.OnlyReads = true
 			return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
-				d, path, err := a.save(ctx, runningFarm{conn.Client}, c, args[0], keys)
+				description, path, err := a.save(ctx, runningFarm{conn.Client}, c, args[0], keys)
 				if err != nil {
 					return err
 				}
-				return a.printSaved(c, d, jsonBackup(d, path))
+				return a.printSaved(c, description, jsonBackup(description, path))
 			})
 		},
 	}
@@ -103,29 +103,30 @@ func (f runningFarm) SaveInFolder(ctx context.Context, dir string, keep int, key
 	return backup.SaveInFolder(ctx, f.client, dir, keep, keys...)
 }
 
-// save writes a backup to the place that the argument names, and returns the name of the file.
-func (a *actions) save(ctx context.Context, farm saver, c *cli.Context, path string, keys []backup.AgeKey) (d *backup.Description, file string, err error) {
+// save writes a backup to path, which is a file, a folder, or "-" for standard output. It returns
+// the name of the file for messages.
+func (a *actions) save(ctx context.Context, farm saver, c *cli.Context, path string, keys []backup.AgeKey) (description *backup.Description, file string, err error) {
 	switch {
 	case path == "-":
 		if err = a.io.MakeOutPrivate(); err == nil {
-			d, err = farm.Save(ctx, a.io.Out, keys...)
+			description, err = farm.Save(ctx, a.io.Out, keys...)
 		}
 		path = "standard output"
 	case c.IsSet("keep") || connect.IsFolder(path) || strings.HasSuffix(path, "/"):
-		d, path, err = farm.SaveInFolder(ctx, path, c.Int("keep"), keys...)
+		description, path, err = farm.SaveInFolder(ctx, path, c.Int("keep"), keys...)
 	default:
-		d, err = farm.SaveFile(ctx, path, keys...)
+		description, err = farm.SaveFile(ctx, path, keys...)
 	}
 	if err != nil {
 		return nil, "", fmt.Errorf("backup: %w", err)
 	}
-	return d, path, nil
+	return description, path, nil
 }
 
-func (a *actions) printSaved(c *cli.Context, d *backup.Description, asJSON BackupJSON) error {
+func (a *actions) printSaved(c *cli.Context, description *backup.Description, asJSON BackupJSON) error {
 	return a.io.PrintObject(c.Bool("json"), asJSON, func() {
-		a.io.Message("saved %s to %s", backupText(d), asJSON.File)
-		if d.Secured && !d.Encrypted {
+		a.io.Message("saved %s to %s", backupText(description), asJSON.File)
+		if description.Secured && !description.Encrypted {
 			a.io.Message("the backup contains all data and the key of the farm's authority: keep it secret, or encrypt it with --key")
 		}
 	})
@@ -138,12 +139,12 @@ func (a *actions) backupVerifyCommand() *cli.Command {
 			"and schedules. The command needs no farm. FILE may be - for standard input.",
 		Flags: append([]cli.Flag{decryptFlag()}, cmdline.JSONFlags()...),
 		Action: func(c *cli.Context) error {
-			return a.readBackup(c, func(r io.Reader, keys []backup.AgeKey) error {
-				v, err := backup.Verify(c.Context, r, keys...)
+			return a.withBackupReader(c, func(r io.Reader, keys []backup.AgeKey) error {
+				inventory, err := backup.Verify(c.Context, r, keys...)
 				if err != nil {
 					return err
 				}
-				return a.io.PrintObject(c.Bool("json"), jsonInventory(v, c.Args().First()), func() { fmt.Fprintf(a.io.Out, "sound: %s\n", inventoryText(v)) })
+				return a.io.PrintObject(c.Bool("json"), jsonInventory(inventory, c.Args().First()), func() { fmt.Fprintf(a.io.Out, "sound: %s\n", inventoryText(inventory)) })
 			})
 		},
 	}
@@ -155,8 +156,11 @@ func (a *actions) backupKeyCommand() *cli.Command {
 		Description: "Write a secret key to a new file, and print its public key. The public key is enough to take backups. Nobody " +
 			"can restore them without the file, so keep it away from the farm. Keys from age-keygen work too.",
 		Action: func(c *cli.Context) error {
-			secret, public, err := backup.NewKey()
-			err = cmdline.WriteSecret(a.io, func(*cli.Context) (string, error) { return "# public key: " + public + "\n" + secret, err })(c)
+			secret, public, keyErr := backup.NewKey()
+			content := func(*cli.Context) (string, error) { return "# public key: " + public + "\n" + secret, keyErr }
+			write := cmdline.WriteSecret(a.io, content)
+			err := write(c)
+			// With "-", standard output has the public key already.
 			if err == nil && c.Args().First() != "-" {
 				fmt.Fprintln(a.io.Out, public)
 			}
@@ -184,6 +188,7 @@ func backupKeys(c *cli.Context) (all []backup.AgeKey, err error) {
 	return all, nil
 }
 
+// readBackupKeys returns the keys of one value of --key, which is a file or a public key ("age1…").
 func readBackupKeys(value string) ([]backup.AgeKey, error) {
 	f, err := os.Open(value)
 	switch {
@@ -196,8 +201,9 @@ func readBackupKeys(value string) ([]backup.AgeKey, error) {
 	return nil, usage.MissingFile(err)
 }
 
-// readBackup calls read with the backup that the only argument names, and with the keys of --key.
-func (a *actions) readBackup(c *cli.Context, read func(io.Reader, []backup.AgeKey) error) error {
+// withBackupReader calls read with the backup that the only argument names, and with the keys of
+// --key.
+func (a *actions) withBackupReader(c *cli.Context, read func(io.Reader, []backup.AgeKey) error) error {
 	args, err := cmdline.WantArgs(c, 1, 1)
 	if err != nil {
 		return err
@@ -216,20 +222,21 @@ func (a *actions) readBackup(c *cli.Context, read func(io.Reader, []backup.AgeKe
 		name, in = args[0], f
 	}
 	err = read(in, keys)
-	for _, ofFile := range []error{backup.ErrNotBackup, backup.ErrDamaged, backup.ErrNewer, backup.ErrKey} {
-		if errors.Is(err, ofFile) {
+	// An error about the content of the backup gets the name of the file.
+	for _, fileErr := range []error{backup.ErrNotBackup, backup.ErrDamaged, backup.ErrNewer, backup.ErrKey} {
+		if errors.Is(err, fileErr) {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 	}
 	return err
 }
 
-func backupText(d *backup.Description) string {
-	return fmt.Sprintf("farm %s as of %s (log entry %d)", d.Cluster, d.Taken.UTC().Format(time.RFC3339), d.Index)
+func backupText(description *backup.Description) string {
+	return fmt.Sprintf("farm %s as of %s (log entry %d)", description.Cluster, description.Taken.UTC().Format(time.RFC3339), description.Index)
 }
 
-func inventoryText(v *backup.Inventory) string {
-	return fmt.Sprintf("%s; namespaces: %d, schedules: %d, tasks: %d queued, %d running", backupText(&v.Description), v.Namespaces, v.Schedules, v.Tasks.Queued, v.Tasks.Running)
+func inventoryText(inventory *backup.Inventory) string {
+	return fmt.Sprintf("%s; namespaces: %d, schedules: %d, tasks: %d queued, %d running", backupText(&inventory.Description), inventory.Namespaces, inventory.Schedules, inventory.Tasks.Queued, inventory.Tasks.Running)
 }
 
 // BackupJSON describes a backup as JSON.
@@ -255,13 +262,13 @@ type inventoryJSON struct {
 	Paused     bool            `json:"paused,omitempty" about:"whether the restored farm begins paused"`
 }
 
-func jsonBackup(d *backup.Description, file string) BackupJSON {
-	return BackupJSON{File: file, Cluster: d.Cluster, Taken: view.Time(d.Taken), Index: d.Index, Level: d.Level, Version: d.Version,
-		Secured: d.Secured, Encrypted: d.Encrypted, StateBytes: d.StateBytes}
+func jsonBackup(description *backup.Description, file string) BackupJSON {
+	return BackupJSON{File: file, Cluster: description.Cluster, Taken: view.Time(description.Taken), Index: description.Index, Level: description.Level, Version: description.Version,
+		Secured: description.Secured, Encrypted: description.Encrypted, StateBytes: description.StateBytes}
 }
 
-func jsonInventory(v *backup.Inventory, file string) BackupJSON {
-	out := jsonBackup(&v.Description, file)
-	out.Content = &inventoryJSON{Namespaces: v.Namespaces, Schedules: v.Schedules, Tasks: view.CountsJSON(v.Tasks), Paused: v.Paused}
+func jsonInventory(inventory *backup.Inventory, file string) BackupJSON {
+	out := jsonBackup(&inventory.Description, file)
+	out.Content = &inventoryJSON{Namespaces: inventory.Namespaces, Schedules: inventory.Schedules, Tasks: view.CountsJSON(inventory.Tasks), Paused: inventory.Paused}
 	return out
 }

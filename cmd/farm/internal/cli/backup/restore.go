@@ -53,7 +53,7 @@ func (a *actions) restoreCommand() *cli.Command {
 			if err := checkRestoreFlags(c); err != nil {
 				return err
 			}
-			return a.readBackup(c, func(r io.Reader, keys []backup.AgeKey) error {
+			return a.withBackupReader(c, func(r io.Reader, keys []backup.AgeKey) error {
 				if c.IsSet("ns") {
 					return a.restoreNamespace(c, r, keys)
 				}
@@ -69,14 +69,16 @@ func checkRestoreFlags(c *cli.Context) error {
 			return usage.Errorf("restore: --%s is empty", flag)
 		}
 	}
-	for _, pair := range [][2]string{{"data", "dir"}, {"ns", "data"}, {"ns", "dir"}, {"ns", "interrupted"}, {"ns", "paused"}, {"as", "timers"}} {
+	exclusive := [][2]string{{"data", "dir"}, {"ns", "data"}, {"ns", "dir"}, {"ns", "interrupted"}, {"ns", "paused"}, {"as", "timers"}}
+	for _, pair := range exclusive {
 		if c.IsSet(pair[0]) && c.IsSet(pair[1]) {
 			return usage.Errorf("restore: use either --%s or --%s", pair[0], pair[1])
 		}
 	}
-	for _, pair := range [][2]string{{"id", "data"}, {"secret", "data"}, {"keep-tokens", "data"}, {"as", "ns"}, {"timers", "ns"}} {
-		if c.IsSet(pair[0]) && !c.IsSet(pair[1]) {
-			return usage.Errorf("restore: --%s needs --%s", pair[0], pair[1])
+	dependent := []struct{ flag, needs string }{{"id", "data"}, {"secret", "data"}, {"keep-tokens", "data"}, {"as", "ns"}, {"timers", "ns"}}
+	for _, rule := range dependent {
+		if c.IsSet(rule.flag) && !c.IsSet(rule.needs) {
+			return usage.Errorf("restore: --%s needs --%s", rule.flag, rule.needs)
 		}
 	}
 	if c.String("addr") != "" && !slices.ContainsFunc([]string{"ns", "data", "dir"}, c.IsSet) {
@@ -93,34 +95,40 @@ func checkRestoreFlags(c *cli.Context) error {
 	return nil
 }
 
+// restoreFarm creates a local farm, or with --data the data folder of one node, from a backup.
 func (a *actions) restoreFarm(c *cli.Context, r io.Reader, keys []backup.AgeKey) error {
-	o := backup.RestoreOptions{Keys: keys, FailInterrupted: c.String("interrupted") == "fail", NodeID: c.String("id"), KeepTokens: c.Bool("keep-tokens")}
-	o.Paused = c.Bool("paused")
+	options := backup.RestoreOptions{
+		Keys:            keys,
+		FailInterrupted: c.String("interrupted") == "fail",
+		NodeID:          c.String("id"),
+		KeepTokens:      c.Bool("keep-tokens"),
+		Paused:          c.Bool("paused"),
+	}
 	secret, err := cmdline.TokenFromFlags(c, "secret")
 	if err != nil {
 		return err
 	}
 	if secret != nil {
-		o.Secret = secret.Text()
+		options.Secret = secret.Text()
 	}
 	restore, dir := backup.RestoreLocal, c.String("dir")
-	next := fmt.Sprintf(`"farm dev --dir %s" starts the new farm`, dir)
+	nextStep := fmt.Sprintf(`"farm dev --dir %s" starts the new farm`, dir)
 	if c.IsSet("data") {
 		restore, dir = backup.Restore, c.String("data")
-		next = fmt.Sprintf("start the node in %s, and the other nodes with empty folders", dir)
+		nextStep = fmt.Sprintf("start the node in %s, and the other nodes with empty folders", dir)
 	}
-	v, err := restore(a.io.WithWarnings(c.Context), r, dir, o)
+	inventory, err := restore(a.io.WithWarnings(c.Context), r, dir, options)
 	if errors.Is(err, backup.ErrNotEmpty) {
 		return fmt.Errorf("%w: %w", tasks.ErrConflict, err)
 	} else if err != nil {
 		return err
 	}
-	return a.io.PrintObject(c.Bool("json"), jsonInventory(v, c.Args().First()), func() {
-		a.io.Message("restored %s", inventoryText(v))
-		if c.IsSet("data") && !v.Secured && secret == nil {
+	return a.io.PrintObject(c.Bool("json"), jsonInventory(inventory, c.Args().First()), func() {
+		a.io.Message("restored %s", inventoryText(inventory))
+		if c.IsSet("data") && !inventory.Secured && secret == nil {
 			a.io.Message("the new farm is open, like the original")
 		}
-		a.io.Message("%s", next)
+		a.io.Message("%s", nextStep)
 	})
 }
 
@@ -138,6 +146,7 @@ func (a *actions) unpause(c *cli.Context) error {
 		if !connect.IsFolder(filepath.Join(dir, "n1")) { // the data folder of the first node
 			return usage.Errorf("restore: --dir: %s has no local farm", dir)
 		}
+		// Make With connect to the farm in --dir, and not to that of the current folder.
 		a.farm.Connect = func(ctx context.Context, _ string) (*connect.Connection, error) {
 			return a.farm.ConnectLocal(ctx, dir)
 		}
@@ -151,17 +160,18 @@ func (a *actions) unpause(c *cli.Context) error {
 	})
 }
 
+// restoreNamespace copies one namespace from a backup into the running farm.
 func (a *actions) restoreNamespace(c *cli.Context, r io.Reader, keys []backup.AgeKey) error {
 	from := c.String("ns")
-	o := backup.NamespaceOptions{Keys: keys, As: c.String("as"), Timers: backup.Timers(c.String("timers"))}
+	options := backup.NamespaceOptions{Keys: keys, As: c.String("as"), Timers: backup.Timers(c.String("timers"))}
 	return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
-		version, err := backup.RestoreNamespace(a.io.WithWarnings(ctx), conn.Client, r, from, o)
-		if open, needsChoice := errors.AsType[*backup.ChoiceError](err); needsChoice {
-			return fmt.Errorf("%w: %s%s", tasks.ErrConflict, open.Cause, commandsFor(c, open.Ways))
+		version, err := backup.RestoreNamespace(a.io.WithWarnings(ctx), conn.Client, r, from, options)
+		if choice, needsChoice := errors.AsType[*backup.ChoiceError](err); needsChoice {
+			return fmt.Errorf("%w: %s%s", tasks.ErrConflict, choice.Cause, commandsFor(c, choice.Ways))
 		} else if err != nil {
 			return err
 		}
-		a.io.Message("namespace %s has the content of %s at version %d", cmp.Or(o.As, from), from, version)
+		a.io.Message("namespace %s has the content of %s at version %d", cmp.Or(options.As, from), from, version)
 		return nil
 	})
 }

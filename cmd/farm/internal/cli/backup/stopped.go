@@ -32,17 +32,17 @@ func (a *actions) runStoppedBackup(c *cli.Context, path string, keys []backup.Ag
 	}
 	defer farm.Close()
 	farm.Version = a.version
-	d, file, err := a.save(c.Context, farm, c, path, keys)
+	description, file, err := a.save(c.Context, farm, c, path, keys)
 	if err != nil {
 		return err
 	}
-	out := jsonBackup(d, file)
+	out := jsonBackup(description, file)
 	out.StoppedAt, out.Doubt = farm.PanicEntry, farm.Doubt
-	if err := a.printSaved(c, d, out); err != nil {
+	if err := a.printSaved(c, description, out); err != nil {
 		return err
 	}
 	if !c.Bool("json") {
-		a.tellOfReplay(farm)
+		a.reportReplay(farm)
 	}
 	if farm.Doubt != "" {
 		a.io.Message("warning: acknowledged changes may be missing, because %s", farm.Doubt)
@@ -50,9 +50,9 @@ func (a *actions) runStoppedBackup(c *cli.Context, path string, keys []backup.Ag
 	return nil
 }
 
-// tellOfReplay tells the user where the replay of the log has ended, and whether the backup is
+// reportReplay tells the user where the replay of the log has ended, and whether the backup is
 // complete. farm.Doubt is the reason why acknowledged changes may be missing, or "".
-func (a *actions) tellOfReplay(farm *backup.Stopped) {
+func (a *actions) reportReplay(farm *backup.Stopped) {
 	proven := "the folders prove that the backup has every acknowledged change"
 	if farm.Panic == nil {
 		a.io.Message("this version of farm has applied the whole log without a panic")

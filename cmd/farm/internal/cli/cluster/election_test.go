@@ -23,8 +23,8 @@ func TestStatusOutlastsAnElection(t *testing.T) {
 			defer cancel()
 			nodes := []tasks.NodeStatus{{ID: "n1"}, {ID: "n2"}, {ID: "n3", Reachable: c.majority}}
 			views := []tasks.NodeView{{}, {ID: "n2", Status: &tasks.Status{Nodes: nodes}}}
-			got := make(chan answer, 1)
-			defer time.AfterFunc(c.election, func() { got <- answer{} }).Stop()
+			got := make(chan statusResult, 1)
+			defer time.AfterFunc(c.election, func() { got <- statusResult{} }).Stop()
 			if _, answered := awaitElection(ctx, views, got); answered != c.answered {
 				t.Errorf("%+v: answered is %v", c, answered)
 			}

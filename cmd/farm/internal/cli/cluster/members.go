@@ -12,12 +12,12 @@ import (
 	"farm/tasks"
 )
 
-func (a *actions) nodeLsCommand() *cli.Command {
+func (a *actions) nodeListCommand() *cli.Command {
 	return &cli.Command{
 		Name: "list", Aliases: []string{"ls"}, Usage: "list the nodes of the cluster", UsageText: "farm node list [flags]", Flags: cmdline.ClientFlags(),
 		Description: "Reachable nodes with the same applied index have the same hash. \"farm status\" also shows the workers.",
 		Action: cmdline.Action(0, 0, func(c *cli.Context, _ []string) error {
-			print := func(nodes []view.NodeJSON) error {
+			printJSON := func(nodes []view.NodeJSON) error {
 				for _, n := range nodes {
 					if err := a.io.PrintJSON(n); err != nil {
 						return err
@@ -25,19 +25,22 @@ func (a *actions) nodeLsCommand() *cli.Command {
 				}
 				return nil
 			}
-			return a.showHealth(c, (*connect.Connection).Status, func(s *tasks.Status) error {
+			showConfirmed := func(status *tasks.Status) error {
 				if c.Bool("json") {
-					return print(view.Status(s).Nodes)
+					return printJSON(view.Status(status).Nodes)
 				}
-				a.nodeTable(s).Print()
+				a.nodeTable(status).Print()
 				return nil
-			}, func(views []tasks.NodeView) error {
+			}
+			// Without a majority, each node reports only its own view of the cluster.
+			showUnconfirmed := func(views []tasks.NodeView) error {
 				if c.Bool("json") {
-					return print(viewsJSON(views))
+					return printJSON(viewsJSON(views))
 				}
 				a.showViews(views)
 				return nil
-			})
+			}
+			return a.showHealth(c, (*connect.Connection).Status, showConfirmed, showUnconfirmed)
 		}),
 	}
 }
@@ -55,11 +58,11 @@ func (a *actions) nodeRemoveCommand() *cli.Command {
 }
 
 func (a *actions) runNodeRemove(ctx context.Context, conn *connect.Connection, id string, force bool) error {
-	s, err := conn.Status(ctx)
+	status, err := conn.Status(ctx)
 	if err != nil {
 		return err
 	}
-	for _, n := range s.Nodes {
+	for _, n := range status.Nodes {
 		if n.ID == id && n.Reachable && !force {
 			return fmt.Errorf("node %s: %w: the node still answers; stop it first, or use --force", id, tasks.ErrConflict)
 		}

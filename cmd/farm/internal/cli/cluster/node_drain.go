@@ -39,6 +39,8 @@ func (a *actions) drainCommand(noun, description string) *cli.Command {
 	}
 }
 
+// runDrain drains the workers that a name stands for, waits until they are idle, and prints their
+// state. With undo it ends the drain instead.
 func (a *actions) runDrain(ctx context.Context, conn *connect.Connection, noun, name string, undo, detach, asJSON bool) error {
 	workers, isNode, err := workersNamed(ctx, conn, name)
 	if err != nil {
@@ -66,7 +68,13 @@ func (a *actions) runDrain(ctx context.Context, conn *connect.Connection, noun, 
 			return err
 		}
 	}
-	if workers, _, err = workersNamed(ctx, conn, name); err != nil {
+	return a.printDrained(ctx, conn, name, undo, asJSON)
+}
+
+// printDrained prints the state of the workers after a drain, or after its end with undo.
+func (a *actions) printDrained(ctx context.Context, conn *connect.Connection, name string, undo, asJSON bool) error {
+	workers, _, err := workersNamed(ctx, conn, name)
+	if err != nil {
 		return err
 	}
 	if len(workers) == 0 {
@@ -91,21 +99,22 @@ func (a *actions) runDrain(ctx context.Context, conn *connect.Connection, noun, 
 // workersNamed returns the workers of the node called name, or the worker with this ID. isNode
 // reports whether there is a running node of this name, which need not have a worker.
 func workersNamed(ctx context.Context, conn *connect.Connection, name string) (workers []tasks.WorkerStatus, isNode bool, err error) {
-	s, err := conn.Status(ctx)
+	status, err := conn.Status(ctx)
 	if err != nil {
 		return nil, false, err
 	}
-	for _, w := range s.Workers {
+	for _, w := range status.Workers {
 		if w.Node == name || w.ID == name {
 			workers = append(workers, w)
 		}
 	}
-	return workers, slices.ContainsFunc(s.Nodes, func(n tasks.NodeStatus) bool { return n.ID == name && n.Reachable }), nil
+	isNode = slices.ContainsFunc(status.Nodes, func(n tasks.NodeStatus) bool { return n.ID == name && n.Reachable })
+	return workers, isNode, nil
 }
 
 // awaitIdle waits until the workers have no attempts left, and shows the remaining number.
 func (a *actions) awaitIdle(ctx context.Context, conn *connect.Connection, noun, name string) error {
-	watch := &drainWatch{}
+	watch := &drainProgress{}
 	bar := a.io.Progress(watch.line)
 	defer bar.End()
 	tick := time.NewTicker(drainPoll)
@@ -132,7 +141,7 @@ func (a *actions) awaitIdle(ctx context.Context, conn *connect.Connection, noun,
 	}
 }
 
-// drainWatch produces the progress line of a drain.
-type drainWatch struct{ left atomic.Int64 }
+// drainProgress produces the progress line of a drain.
+type drainProgress struct{ left atomic.Int64 }
 
-func (d *drainWatch) line() string { return fmt.Sprintf("%d attempts left", d.left.Load()) }
+func (d *drainProgress) line() string { return fmt.Sprintf("%d attempts left", d.left.Load()) }

@@ -38,7 +38,7 @@ func Commands(streams *console.Streams, farm *connect.Connector) []*cli.Command 
 // NodeCommands returns the verbs of "farm node" that work on a running farm.
 func NodeCommands(streams *console.Streams, farm *connect.Connector) []*cli.Command {
 	a := &actions{streams, farm}
-	return []*cli.Command{a.nodeLsCommand(), a.nodeDrainCommand(), a.nodeRemoveCommand()}
+	return []*cli.Command{a.nodeListCommand(), a.nodeDrainCommand(), a.nodeRemoveCommand()}
 }
 
 func (a *actions) statusCommand() *cli.Command {
@@ -47,33 +47,43 @@ func (a *actions) statusCommand() *cli.Command {
 		Description: "Without a majority of the nodes, the command shows the view of each node within 3 seconds, and ends with exit " +
 			"code 3.",
 		Action: cmdline.Action(0, 0, func(c *cli.Context, _ []string) error {
-			var loops, finished []*tasks.Loop
-			var pipelines [][]*tasks.Job
-			read := func(conn *connect.Connection, ctx context.Context) (*tasks.Status, error) {
-				s, err := conn.Status(ctx)
-				// A farm below the oldest supported feature level answers no other call.
-				if err != nil || s.Level < api.FloorLevel {
-					return s, err
-				}
-				if loops, err = conn.Loops(ctx); err == nil {
-					finished, err = conn.FinishedLoops(ctx)
-				}
-				if err == nil {
-					pipelines, err = readPipelines(ctx, conn, s)
-				}
-				return s, err
-			}
-			return a.showHealth(c, read, func(s *tasks.Status) error {
-				return a.printStatus(s, loops, finished, pipelines, c.Bool("json"))
-			}, func(views []tasks.NodeView) error {
-				return a.io.PrintObject(c.Bool("json"), view.StatusJSON{Nodes: viewsJSON(views), Workers: []view.WorkerJSON{}, Queues: []view.QueueJSON{}}, func() { a.showViews(views) })
-			})
+			return a.runStatus(c)
 		}),
 	}
 }
 
-func (a *actions) printStatus(s *tasks.Status, loops, finished []*tasks.Loop, pipelines [][]*tasks.Job, asJSON bool) error {
-	object := view.Status(s)
+// runStatus prints the status with the loops and pipelines. If no majority confirms a status, it
+// prints each node's own view of the cluster.
+func (a *actions) runStatus(c *cli.Context) error {
+	var loops, finished []*tasks.Loop
+	var pipelines [][]*tasks.Job
+	read := func(conn *connect.Connection, ctx context.Context) (*tasks.Status, error) {
+		status, err := conn.Status(ctx)
+		// A farm below the oldest supported feature level answers no other call.
+		if err != nil || status.Level < api.FloorLevel {
+			return status, err
+		}
+		if loops, err = conn.Loops(ctx); err != nil {
+			return status, err
+		}
+		if finished, err = conn.FinishedLoops(ctx); err != nil {
+			return status, err
+		}
+		pipelines, err = readPipelines(ctx, conn, status)
+		return status, err
+	}
+	showConfirmed := func(status *tasks.Status) error {
+		return a.printStatus(status, loops, finished, pipelines, c.Bool("json"))
+	}
+	showUnconfirmed := func(views []tasks.NodeView) error {
+		object := view.StatusJSON{Nodes: viewsJSON(views), Workers: []view.WorkerJSON{}, Queues: []view.QueueJSON{}}
+		return a.io.PrintObject(c.Bool("json"), object, func() { a.showViews(views) })
+	}
+	return a.showHealth(c, read, showConfirmed, showUnconfirmed)
+}
+
+func (a *actions) printStatus(status *tasks.Status, loops, finished []*tasks.Loop, pipelines [][]*tasks.Job, asJSON bool) error {
+	object := view.Status(status)
 	for _, l := range loops {
 		object.Loops = append(object.Loops, view.Loop(l))
 	}
@@ -84,7 +94,7 @@ func (a *actions) printStatus(s *tasks.Status, loops, finished []*tasks.Loop, pi
 		object.Pipelines = append(object.Pipelines, view.Pipeline(stages))
 	}
 	return a.io.PrintObject(asJSON, object, func() {
-		a.showStatus(s)
+		a.showStatus(status)
 		for _, stages := range pipelines {
 			fmt.Fprintln(a.io.Out)
 			view.PrintStages(a.io, stages)
@@ -97,28 +107,29 @@ func (a *actions) printStatus(s *tasks.Status, loops, finished []*tasks.Loop, pi
 // maxStatusLoops is the largest number of loops that "farm status" prints as text.
 const maxStatusLoops = 20
 
-// maxGroupText is the greatest length of a loop's namespaces in that list, in bytes.
-const maxGroupText = 60
+// maxNamespacesText is the greatest length of a loop's namespaces in that list, in bytes.
+const maxNamespacesText = 60
 
 func (a *actions) showLoops(list []view.LoopJSON) {
 	if len(list) == 0 {
 		return
 	}
 	fmt.Fprintln(a.io.Out)
-	t := a.io.Table("LOOP", "STATE", "DONE", "ROUNDS", "NAMESPACES")
+	table := a.io.Table("LOOP", "STATE", "DONE", "ROUNDS", "NAMESPACES")
 	for _, l := range list[:min(len(list), maxStatusLoops)] {
-		t.Row(l.ID, l.State, l.Done, l.Rounds, text.Clip(l.Namespaces, maxGroupText))
+		table.Row(l.ID, l.State, l.Done, l.Rounds, text.Clip(l.Namespaces, maxNamespacesText))
 	}
-	t.Print()
+	table.Print()
 	if n := len(list) - maxStatusLoops; n > 0 {
 		fmt.Fprintf(a.io.Out, "and %d more: farm status --json\n", n)
 	}
 }
 
-// notableOutput is the size of the output from which the text lists a finished loop without files.
+// notableOutput is the least size of output for which "farm status" lists a finished loop that has
+// no files.
 const notableOutput = 1 << 20
 
-// showFinishedLoops lists the finished loops that hold space.
+// showFinishedLoops lists the finished loops whose files or output take notable space.
 func (a *actions) showFinishedLoops(all []view.LoopJSON) {
 	isSmall := func(l view.LoopJSON) bool { return l.FileBytes == 0 && l.OutputBytes < notableOutput }
 	list := slices.DeleteFunc(slices.Clone(all), isSmall)
@@ -127,55 +138,61 @@ func (a *actions) showFinishedLoops(all []view.LoopJSON) {
 	}
 	list = list[:min(len(list), maxStatusLoops)]
 	fmt.Fprintln(a.io.Out)
-	t := a.io.Table("FINISHED", "STATE", "FILES", "OUTPUT", "NAMESPACES")
+	table := a.io.Table("FINISHED", "STATE", "FILES", "OUTPUT", "NAMESPACES")
 	for _, l := range list {
-		t.Row(l.ID, l.State, view.SizeText(l.FileBytes), view.SizeText(l.OutputBytes), text.Clip(l.Namespaces, maxGroupText))
+		table.Row(l.ID, l.State, view.SizeText(l.FileBytes), view.SizeText(l.OutputBytes), text.Clip(l.Namespaces, maxNamespacesText))
 	}
-	t.Print()
+	table.Print()
 	if len(all) > len(list) {
 		fmt.Fprintln(a.io.Out, "and smaller ones: farm status --json")
 	}
 }
 
-func (a *actions) showStatus(s *tasks.Status) {
-	fmt.Fprintf(a.io.Out, "leader %s, term %d, level %d\n", cmp.Or(s.Leader, "(none)"), s.Term, s.Level)
-	t := s.Tasks
-	fmt.Fprintf(a.io.Out, "tasks  %d queued, %d running, %d succeeded, %d failed, %d cancelled\n", t.Queued, t.Running, t.Succeeded, t.Failed, t.Cancelled)
-	fmt.Fprintln(a.io.Out, securityText(s.Security))
-	if !s.RestoredFrom.IsZero() {
-		fmt.Fprintf(a.io.Out, "restored from a backup of %s\n", s.RestoredFrom.UTC().Format(time.RFC3339))
+func (a *actions) showStatus(status *tasks.Status) {
+	fmt.Fprintf(a.io.Out, "leader %s, term %d, level %d\n", cmp.Or(status.Leader, "(none)"), status.Term, status.Level)
+	counts := status.Tasks
+	fmt.Fprintf(a.io.Out, "tasks  %d queued, %d running, %d succeeded, %d failed, %d cancelled\n",
+		counts.Queued, counts.Running, counts.Succeeded, counts.Failed, counts.Cancelled)
+	fmt.Fprintln(a.io.Out, securityText(status.Security))
+	if !status.RestoredFrom.IsZero() {
+		fmt.Fprintf(a.io.Out, "restored from a backup of %s\n", status.RestoredFrom.UTC().Format(time.RFC3339))
 	}
-	if r := s.Retention; r.Shortened() {
+	if r := status.Retention; r.Shortened() {
 		fmt.Fprintf(a.io.Out, "limits shorten the retention of %s: succeeded tasks stay for %s, results of jobs for %s, failed tasks for %s\n",
 			problem.Stay(r.Usual), problem.Stay(r.Tasks), problem.Stay(r.Jobs), problem.Stay(r.Failed))
 	}
-	if s.Level < api.FloorLevel {
+	if status.Level < api.FloorLevel {
 		fmt.Fprintf(a.io.Out, "this version of farm needs level %d for all other work: upgrade the nodes, or use the farm command of their release\n", api.FloorLevel)
 	}
-	if len(s.HeldBackBy) > 0 {
-		fmt.Fprintf(a.io.Out, "a higher level waits until %s\n", view.LevelWaits(s))
+	if len(status.HeldBackBy) > 0 {
+		fmt.Fprintf(a.io.Out, "a higher level waits until %s\n", view.LevelWaits(status))
 	}
-	a.showProblems(s.Problems)
+	a.showProblems(status.Problems)
 	fmt.Fprintln(a.io.Out)
-	a.nodeTable(s).Print()
+	a.nodeTable(status).Print()
 	fmt.Fprintln(a.io.Out)
+	a.showWorkers(status)
+	if len(status.Queues) > 0 {
+		fmt.Fprintln(a.io.Out)
+		a.showQueues(status.Queues)
+	}
+}
+
+func (a *actions) showWorkers(status *tasks.Status) {
 	columns := []string{"WORKER", "NODE", "SLOTS", "BUSY", "STATE", "ISOLATION", "HAS"}
-	if slices.ContainsFunc(s.Workers, func(w tasks.WorkerStatus) bool { return len(w.Allows) > 0 }) {
+	if slices.ContainsFunc(status.Workers, func(w tasks.WorkerStatus) bool { return len(w.Allows) > 0 }) {
 		columns = append(columns, "ALLOWS")
 	}
 	workers := a.io.Table(columns...)
-	shown, omitted := statusWorkers(s.Workers)
+	shown, omitted := statusWorkers(status.Workers)
 	for _, w := range shown {
-		workers.Row([]any{w.ID, w.Node, w.Slots, w.Busy, w.State, w.Isolation, view.LabelsAndHandlers(w.Labels, w.Handlers), allows(w)}[:len(columns)]...)
+		cells := []any{w.ID, w.Node, w.Slots, w.Busy, w.State, w.Isolation, view.LabelsAndHandlers(w.Labels, w.Handlers), allowsText(w)}
+		workers.Row(cells[:len(columns)]...) // the column ALLOWS can be missing
 	}
 	workers.Print()
 	if omitted > 0 {
 		fmt.Fprintf(a.io.Out, "and %d more: farm worker list\n", omitted)
-		fmt.Fprintln(a.io.Out, workerSummary(s.Workers))
-	}
-	if len(s.Queues) > 0 {
-		fmt.Fprintln(a.io.Out)
-		a.queueTable(s.Queues)
+		fmt.Fprintln(a.io.Out, workerSummary(status.Workers))
 	}
 }
 
@@ -205,29 +222,30 @@ func (a *actions) showProblems(list []tasks.Problem) {
 // maxStatusQueues is the largest number of queues that "farm status" lists.
 const maxStatusQueues = 20
 
-// queueTable lists queues with their numbers of tasks. If there are more than
+// showQueues lists queues with their numbers of tasks. If there are more than
 // maxStatusQueues, it lists the busiest ones.
-func (a *actions) queueTable(list []*tasks.Queue) {
+func (a *actions) showQueues(list []*tasks.Queue) {
 	shown := slices.Clone(list)
 	if len(shown) > maxStatusQueues {
 		slices.SortStableFunc(shown, func(x, y *tasks.Queue) int { return cmp.Compare(y.Running+y.Waiting, x.Running+x.Waiting) })
 		shown = shown[:maxStatusQueues]
 	}
-	t := a.io.Table("QUEUE", "STATE", "WAITING", "RUNNING", "DELAYED", "PARKED")
+	table := a.io.Table("QUEUE", "STATE", "WAITING", "RUNNING", "DELAYED", "PARKED")
 	for _, q := range shown {
-		t.Row(q.Name, view.QueueState(q), q.Waiting, q.Running, q.Delayed, view.ParkedText(q))
+		table.Row(q.Name, view.QueueState(q), q.Waiting, q.Running, q.Delayed, view.ParkedText(q))
 	}
-	t.Print()
+	table.Print()
 	if n := len(list) - len(shown); n > 0 {
 		fmt.Fprintf(a.io.Out, "and %d more: farm queue list\n", n)
 	}
 }
 
-func (a *actions) nodeTable(s *tasks.Status) *console.Table {
-	labels := view.LabelsOfNodes(s)
+func (a *actions) nodeTable(status *tasks.Status) *console.Table {
+	const shownHashLength = 12
+	labels := view.LabelsOfNodes(status)
 	nodes := a.io.Table("NODE", "ROLE", "VOTER", "API", "RAFT", "PID", "APPLIED", "HASH", "REACHABLE", "LABELS")
-	for _, n := range s.Nodes {
-		hash := n.Hash[:min(len(n.Hash), 12)]
+	for _, n := range status.Nodes {
+		hash := n.Hash[:min(len(n.Hash), shownHashLength)]
 		nodes.Row(n.ID, n.Role, yesNo(n.Voter), n.API, n.Raft, n.PID, n.Applied, hash, yesNo(n.Reachable), strings.Join(kinds.FormatLabels(labels[n.ID]), ","))
 	}
 	return nodes

@@ -16,13 +16,13 @@ const maxStatusPipelines = 5
 
 // readPipelines returns the stages of the newest pipelines that have not ended, and of the pipeline
 // whose failure the status reports.
-func readPipelines(ctx context.Context, conn *connect.Connection, s *tasks.Status) ([][]*tasks.Job, error) {
+func readPipelines(ctx context.Context, conn *connect.Connection, status *tasks.Status) ([][]*tasks.Job, error) {
 	p := pipelineList{conn: conn, listed: map[string]bool{}}
 	var err error
-	if s.Tasks.Queued+s.Tasks.Running > 0 {
+	if status.Tasks.Queued+status.Tasks.Running > 0 {
 		err = p.addUnfinished(ctx)
 	}
-	hasFailures := slices.ContainsFunc(s.Problems, func(p tasks.Problem) bool { return p.Kind == string(problem.Failed) })
+	hasFailures := slices.ContainsFunc(status.Problems, func(p tasks.Problem) bool { return p.Kind == string(problem.Failed) })
 	if err == nil && hasFailures {
 		err = p.addFailed(ctx)
 	}
@@ -32,6 +32,7 @@ func readPipelines(ctx context.Context, conn *connect.Connection, s *tasks.Statu
 	return p.pipelines, err
 }
 
+// pipelineList collects the pipelines of the status. A pipeline is a list of jobs, its stages.
 type pipelineList struct {
 	conn      *connect.Connection
 	pipelines [][]*tasks.Job
@@ -50,11 +51,11 @@ func (p *pipelineList) addUnfinished(ctx context.Context) error {
 }
 
 func (p *pipelineList) addFailed(ctx context.Context) error {
-	o, err := p.conn.Overview(ctx)
-	if err != nil || o.FailedJob == "" {
+	overview, err := p.conn.Overview(ctx)
+	if err != nil || overview.FailedJob == "" {
 		return err
 	}
-	return p.add(ctx, o.FailedJob)
+	return p.add(ctx, overview.FailedJob)
 }
 
 // add adds the pipeline of a job, if the job has one that is not in the list yet.
@@ -76,12 +77,12 @@ func (p *pipelineList) add(ctx context.Context, job string) error {
 // merge adds stages to the list. The branches of a pipeline share their earlier jobs, and so become
 // one pipeline.
 func (p *pipelineList) merge(stages []*tasks.Job) {
-	isKnown := func(j *tasks.Job) bool {
+	isInStages := func(j *tasks.Job) bool {
 		return slices.ContainsFunc(stages, func(stage *tasks.Job) bool { return stage.ID == j.ID })
 	}
 	var merged []*tasks.Job
 	p.pipelines = slices.DeleteFunc(p.pipelines, func(other []*tasks.Job) bool {
-		isShared := slices.ContainsFunc(other, isKnown)
+		isShared := slices.ContainsFunc(other, isInStages)
 		if isShared {
 			merged = append(merged, other...)
 		}
@@ -89,8 +90,10 @@ func (p *pipelineList) merge(stages []*tasks.Job) {
 	})
 	for _, stage := range stages {
 		if !p.listed[stage.ID] {
-			p.listed[stage.ID], merged = true, append(merged, stage)
+			p.listed[stage.ID] = true
+			merged = append(merged, stage)
 		}
 	}
-	p.pipelines, p.branches = append(p.pipelines, merged), p.branches+1
+	p.pipelines = append(p.pipelines, merged)
+	p.branches++
 }

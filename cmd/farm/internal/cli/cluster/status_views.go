@@ -28,26 +28,29 @@ const (
 // statusReader is Connection.Status, or a function that also reads further facts.
 type statusReader func(*connect.Connection, context.Context) (*tasks.Status, error)
 
-// answer is the result of a statusReader.
-type answer struct {
+// statusResult is the result of a statusReader.
+type statusResult struct {
 	status *tasks.Status
 	err    error
 }
 
-// showHealth connects, and calls confirmed with the status of the cluster. If no majority
-// confirms a status in time, it calls unconfirmed with the views of the single nodes, and
+// showHealth connects, and calls showConfirmed with the status of the cluster. If no majority
+// confirms a status in time, it calls showUnconfirmed with the views of the single nodes, and
 // returns tasks.ErrUnavailable.
-func (a *actions) showHealth(c *cli.Context, read statusReader, confirmed func(*tasks.Status) error, unconfirmed func([]tasks.NodeView) error) error {
+func (a *actions) showHealth(c *cli.Context, read statusReader, showConfirmed func(*tasks.Status) error, showUnconfirmed func([]tasks.NodeView) error) error {
 	ctx, cancel := context.WithCancel(c.Context)
 	defer cancel()
-	got := make(chan answer, 1)
+
+	// Ask for the status in the background. Connecting to a remote farm counts toward confirmTime,
+	// whereas starting a local farm does not.
+	answers := make(chan statusResult, 1)
 	ask := func(conn *connect.Connection, err error) {
 		if err != nil {
-			got <- answer{nil, err}
+			answers <- statusResult{err: err}
 			return
 		}
-		s, err := read(conn, ctx)
-		got <- answer{s, err}
+		status, err := read(conn, ctx)
+		answers <- statusResult{status: status, err: err}
 	}
 	var addrs []string
 	if addr := credential.OrLogin(c.String("addr")); addr != "" {
@@ -71,38 +74,40 @@ func (a *actions) showHealth(c *cli.Context, read statusReader, confirmed func(*
 		addrs = conn.Addrs()
 		go ask(conn, nil)
 	}
-	finish := func(r answer) error {
-		if r.err != nil {
-			return r.err
+
+	finish := func(result statusResult) error {
+		if result.err != nil {
+			return result.err
 		}
-		return confirmed(r.status)
+		return showConfirmed(result.status)
 	}
-	// early is an error that has arrived before confirmTime. No other answer will follow it.
-	var early *answer
+	failedEarly := false // the request has found no majority, so no other answer will follow
 	select {
-	case r := <-got:
-		if r.err == nil || !errors.Is(r.err, tasks.ErrUnavailable) && !errors.Is(r.err, tasks.ErrTimeout) {
-			return finish(r)
+	case result := <-answers:
+		failedEarly = errors.Is(result.err, tasks.ErrUnavailable) || errors.Is(result.err, tasks.ErrTimeout)
+		if !failedEarly {
+			return finish(result)
 		}
-		early = &r
 	case <-time.After(confirmTime):
 	case <-ctx.Done():
 	}
-	limited, stop := hosts.WithTimeout(ctx, viewsTime)
+
+	// Ask each node for its view. The views also show whether the status is worth a longer wait.
+	viewsCtx, stop := hosts.WithTimeout(ctx, viewsTime)
 	defer stop()
-	views := tasks.Views(limited, addrs...)
-	if early == nil {
+	views := tasks.Views(viewsCtx, addrs...)
+	if !failedEarly {
 		if hasLeader(views) { // there is a majority, but it is slow
-			return finish(<-got)
+			return finish(<-answers)
 		}
-		if r, ok := awaitElection(limited, views, got); ok && r.err == nil {
-			return finish(r)
+		if result, ok := awaitElection(viewsCtx, views, answers); ok && result.err == nil {
+			return finish(result)
 		}
 	}
 	if err := noAnswerError(views); err != nil {
 		return err
 	}
-	if err := unconfirmed(views); err != nil {
+	if err := showUnconfirmed(views); err != nil {
 		return err
 	}
 	return fmt.Errorf("%w: no majority of the nodes answers, so the status has the view of each node", tasks.ErrUnavailable)
@@ -111,18 +116,18 @@ func (a *actions) showHealth(c *cli.Context, read statusReader, confirmed func(*
 // awaitElection returns the farm's answer to the request for the status, and reports whether there
 // is one. If the nodes reach a majority but have no leader, they are electing one, and a script
 // should not fail for that. In this case awaitElection waits for the answer until ctx ends.
-func awaitElection(ctx context.Context, views []tasks.NodeView, got <-chan answer) (answer, bool) {
-	if len(got) > 0 {
-		return <-got, true
+func awaitElection(ctx context.Context, views []tasks.NodeView, answers <-chan statusResult) (statusResult, bool) {
+	if len(answers) > 0 { // it has arrived meanwhile
+		return <-answers, true
 	}
 	if !slices.ContainsFunc(views, reachesMajority) {
-		return answer{}, false
+		return statusResult{}, false
 	}
 	select {
-	case r := <-got:
-		return r, true
+	case result := <-answers:
+		return result, true
 	case <-ctx.Done():
-		return answer{}, false
+		return statusResult{}, false
 	}
 }
 
@@ -167,11 +172,12 @@ func noAnswerError(views []tasks.NodeView) error {
 // splitByReach returns the other members that answered the node, and those that did not.
 func splitByReach(v tasks.NodeView) (reached, silent []string) {
 	for _, n := range v.Status.Nodes {
-		switch {
-		case n.ID == v.ID: // the node itself
-		case n.Reachable:
+		if n.ID == v.ID {
+			continue
+		}
+		if n.Reachable {
 			reached = append(reached, n.ID)
-		default:
+		} else {
 			silent = append(silent, n.ID)
 		}
 	}
@@ -192,17 +198,17 @@ func ownStatus(v tasks.NodeView) tasks.NodeStatus {
 
 func (a *actions) showViews(views []tasks.NodeView) {
 	fmt.Fprint(a.io.Out, "NOT CONFIRMED BY A MAJORITY: each line is the view of one node\n\n")
-	t := a.io.Table("NODE", "API", "ROLE", "TERM", "LEADER", "APPLIED", "REACHES", "DOES NOT REACH")
+	table := a.io.Table("NODE", "API", "ROLE", "TERM", "LEADER", "APPLIED", "REACHES", "DOES NOT REACH")
 	for _, v := range views {
 		if v.Status == nil {
-			t.Row("?", v.Address, "no answer: "+v.Err.Error(), "", "", "", "", "")
+			table.Row("?", v.Address, "no answer: "+v.Err.Error(), "", "", "", "", "")
 			continue
 		}
 		n := ownStatus(v)
 		reached, silent := splitByReach(v)
-		t.Row(n.ID, n.API, n.Role, v.Status.Term, cmp.Or(v.Status.Leader, "(none)"), n.Applied, cmp.Or(strings.Join(reached, ","), "(none)"), strings.Join(silent, ","))
+		table.Row(n.ID, n.API, n.Role, v.Status.Term, cmp.Or(v.Status.Leader, "(none)"), n.Applied, cmp.Or(strings.Join(reached, ","), "(none)"), strings.Join(silent, ","))
 	}
-	t.Print()
+	table.Print()
 }
 
 // viewsJSON returns the views as JSON objects that are marked as unconfirmed.

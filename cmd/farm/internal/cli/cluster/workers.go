@@ -22,9 +22,10 @@ import (
 // WorkerCommands returns the verbs of "farm worker" that work on a running farm.
 func WorkerCommands(streams *console.Streams, farm *connect.Connector) []*cli.Command {
 	a := &actions{streams, farm}
-	return []*cli.Command{a.workerListCommand(), a.drainCommand("worker", "NAME is a name from \"farm worker list\". Running attempts finish, and "+
+	drain := a.drainCommand("worker", "NAME is a name from \"farm worker list\". Running attempts finish, and "+
 		"namespaces move to other workers. The worker keeps running. The drain lasts until --undo, also if the worker starts again under its name. "+
-		"For a worker that is already silent, it ends the wait."), a.workerStopCommand()}
+		"For a worker that is already silent, it ends the wait.")
+	return []*cli.Command{a.workerListCommand(), drain, a.workerStopCommand()}
 }
 
 func (a *actions) workerListCommand() *cli.Command {
@@ -36,61 +37,64 @@ func (a *actions) workerListCommand() *cli.Command {
 			"RUNS ALONE names a task that has lost several workers, and beside which the worker gets no others. " +
 			"SET ASIDE FOR names work that fails there and succeeds elsewhere; the reasons follow the table. A narrow terminal leaves out some columns.",
 		Action: a.farm.Action(0, 0, func(ctx context.Context, conn *connect.Connection, c *cli.Context, _ []string) error {
-			s, err := conn.Status(ctx)
+			status, err := conn.Status(ctx)
 			if err != nil {
 				return err
 			}
 			table := a.io.Table("WORKER", "NODE", "SLOTS", "BUSY", "STATE", "ISOLATION", "TOKEN", "HAS", "CPUS", "MEMORY", "RESOURCES", "USED", "ENDS IN", "AWAITED", "ALLOWS", "RUNS ALONE", "SET ASIDE FOR").
 				KeepReadable("USED", "NODE", "TOKEN", "ISOLATION", "AWAITED", "ALLOWS", "HAS", "RESOURCES", "ENDS IN", "MEMORY", "CPUS")
-			for _, w := range s.Workers {
-				if err := a.io.PrintObject(c.Bool("json"), view.Worker(w), func() {
-					table.Row(slices.Concat([]any{w.ID, w.Node, w.Slots, w.Busy, w.State, w.Isolation, w.By, view.LabelsAndHandlers(w.Labels, w.Handlers)},
-						resourceCells(w, time.Now()), []any{allows(w), w.LoneTask, asideWorks(w)})...)
-				}); err != nil {
+			for _, w := range status.Workers {
+				addRow := func() {
+					first := []any{w.ID, w.Node, w.Slots, w.Busy, w.State, w.Isolation, w.By, view.LabelsAndHandlers(w.Labels, w.Handlers)}
+					last := []any{allowsText(w), w.LoneTask, quarantinedWork(w)}
+					table.Row(slices.Concat(first, resourceCells(w, time.Now()), last)...)
+				}
+				if err := a.io.PrintObject(c.Bool("json"), view.Worker(w), addRow); err != nil {
 					return err
 				}
 			}
 			if !c.Bool("json") {
 				table.Print()
-				a.printNoSandbox(s.Workers)
-				a.printSetAside(s.Workers)
+				a.printNoSandbox(status.Workers)
+				a.printQuarantines(status.Workers)
 			}
 			return nil
 		}),
 	}
 }
 
-// asideWorks lists the kinds of work for which a worker is set aside: the scheduler keeps them from
-// it, because they fail there and succeed elsewhere.
-func asideWorks(w tasks.WorkerStatus) string {
+// quarantinedWork lists the kinds of work that the scheduler keeps from a worker, because they fail
+// there and succeed elsewhere. Users read "set aside" for such a quarantine.
+func quarantinedWork(w tasks.WorkerStatus) string {
 	var works []string
-	for _, x := range w.SetAside {
-		works = append(works, x.Work)
+	for _, quarantine := range w.SetAside {
+		works = append(works, quarantine.Work)
 	}
 	return strings.Join(works, ", ")
 }
 
 // printNoSandbox counts the workers without the sandbox, because a narrow table does not show them.
 func (a *actions) printNoSandbox(workers []tasks.WorkerStatus) {
-	plain := slices.DeleteFunc(slices.Clone(workers), func(w tasks.WorkerStatus) bool { return !w.NoSandbox })
-	if len(plain) > 0 {
-		a.io.Message("programs and commands run without the sandbox on %d of %d workers, such as %s", len(plain), len(workers), plain[0].ID)
+	unsandboxed := slices.DeleteFunc(slices.Clone(workers), func(w tasks.WorkerStatus) bool { return !w.NoSandbox })
+	if len(unsandboxed) > 0 {
+		a.io.Message("programs and commands run without the sandbox on %d of %d workers, such as %s", len(unsandboxed), len(workers), unsandboxed[0].ID)
 	}
 }
 
-// printSetAside prints a line for each work for which a worker is set aside.
-func (a *actions) printSetAside(workers []tasks.WorkerStatus) {
+// printQuarantines prints a line for each work for which a worker is set aside.
+func (a *actions) printQuarantines(workers []tasks.WorkerStatus) {
 	for _, w := range workers {
-		for _, x := range w.SetAside {
-			left := max(time.Until(x.Until), 0).Round(time.Second)
-			a.io.Message("%s is set aside for %s, and is tried again in %v: %s", w.ID, x.Work, left, x.Reason)
+		for _, quarantine := range w.SetAside {
+			left := max(time.Until(quarantine.Until), 0).Round(time.Second)
+			a.io.Message("%s is set aside for %s, and is tried again in %v: %s", w.ID, quarantine.Work, left, quarantine.Reason)
 		}
 	}
 }
 
-// allows returns the values of a worker's flags --allow and --grant, without the paths. It ends
-// with no-sandbox if that applies.
-func allows(w tasks.WorkerStatus) string {
+// allowsText returns the values of a worker's flags --allow and --grant, without the paths. It ends
+// with no-sandbox if that applies, or with no-sandbox:TOKEN if the worker then serves only one
+// token.
+func allowsText(w tasks.WorkerStatus) string {
 	var words []string
 	for _, kind := range w.Allows {
 		words = append(words, kinds.Name(kind).Plural())
@@ -102,7 +106,7 @@ func allows(w tasks.WorkerStatus) string {
 	return strings.Join(words, ",")
 }
 
-// resourceCells returns the cells of a worker from CPUS to AWAITED. Unknown figures are empty.
+// resourceCells returns a worker's table cells from CPUS to AWAITED. Unknown figures are empty.
 func resourceCells(w tasks.WorkerStatus, now time.Time) []any {
 	var cpus, memory, used, ends, awaited string
 	if w.Offers.CPUs > 0 {
@@ -135,10 +139,11 @@ const maxStatusWorkers = 20
 // prefers those that are not ready.
 func statusWorkers(all []tasks.WorkerStatus) (shown []tasks.WorkerStatus, omitted int) {
 	chosen := map[string]bool{}
-	for _, ready := range []bool{false, true} {
+	for _, wantReady := range []bool{false, true} {
 		for _, w := range all {
 			// The workers of nodes are always shown. The others have no Node.
-			if len(chosen) < maxStatusWorkers && w.Node == "" && ready == (w.State == "ready") {
+			isReady := w.State == "ready"
+			if len(chosen) < maxStatusWorkers && w.Node == "" && isReady == wantReady {
 				chosen[w.ID] = true
 			}
 		}
@@ -154,7 +159,8 @@ func workerSummary(all []tasks.WorkerStatus) string {
 	for _, w := range all {
 		states[w.State]++
 		if w.State != "away" {
-			busy, slots = busy+w.Busy, slots+w.Slots
+			busy += w.Busy
+			slots += w.Slots
 		}
 	}
 	return fmt.Sprintf("%d workers: %d ready, %d draining, %d away; %d of %d slots are busy", len(all), states["ready"], states["draining"], states["away"], busy, slots)

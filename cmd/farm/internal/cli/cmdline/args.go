@@ -12,8 +12,8 @@ import (
 	"farm/cmd/farm/internal/view/usage"
 )
 
-// UnknownVerb returns an action that reports an unknown verb, or shows the help if there is
-// no verb.
+// UnknownVerb returns the action of a command that only groups verbs, such as "farm" or "task". The
+// action reports an unknown verb, or shows the help if there is no verb.
 func UnknownVerb(path string) cli.ActionFunc {
 	return func(c *cli.Context) error {
 		word := c.Args().First()
@@ -27,21 +27,24 @@ func UnknownVerb(path string) cli.ActionFunc {
 		if path != "farm" {
 			commands = c.Command.Subcommands
 		}
-		return usage.Errorf("%s has no verb %q%s", path, word, suggest(commands, word))
+		return usage.Errorf("%s has no verb %q%s", path, word, suggestVerb(commands, word))
 	}
 }
 
-// suggest returns a hint that names the verb which the user probably meant, or "".
-func suggest(commands []*cli.Command, word string) string {
+// suggestVerb returns a hint that names the verb which the user probably meant, or "".
+func suggestVerb(commands []*cli.Command, word string) string {
 	commands = slices.DeleteFunc(slices.Clone(commands), func(c *cli.Command) bool { return c.Hidden || c.Name == "help" })
-	letters := func(s string) string { return string(slices.Sorted(slices.Values([]rune(s)))) }
-	if i := slices.IndexFunc(commands, func(c *cli.Command) bool { return letters(c.Name) == letters(word) }); i >= 0 {
+	if i := slices.IndexFunc(commands, func(c *cli.Command) bool { return isAnagram(c.Name, word) }); i >= 0 {
 		commands = commands[i : i+1] // package cli overlooks swapped letters in short words
 	}
 	// SuggestCommand returns a sentence that has a name or alias in quotes.
 	parts := strings.Split(cli.SuggestCommand(commands, word), `"`)
+	if len(parts) != 3 {
+		return ""
+	}
+	suggested := parts[1]
 	for _, c := range commands {
-		if len(parts) == 3 && c.HasName(parts[1]) {
+		if c.HasName(suggested) {
 			return fmt.Sprintf("; did you mean %q?", c.Name)
 		}
 	}

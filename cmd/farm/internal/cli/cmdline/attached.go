@@ -20,13 +20,15 @@ func SeparateNumbers(app *cli.App, args []string) []string {
 	args = slices.Clone(args)
 	verb := &cli.Command{Flags: app.Flags, Subcommands: app.Commands}
 	for i := 1; i < len(args) && args[i] != "--" && verb != nil; i++ {
-		switch m := attachedNumber().FindStringSubmatch(args[i]); {
-		case args[i] == "-" || !strings.HasPrefix(args[i], "-"):
-			verb = verb.Command(args[i])
-		case takesValue(verb, strings.TrimLeft(args[i], "-")):
-			i++
+		arg := args[i]
+		switch m := attachedNumber().FindStringSubmatch(arg); {
+		case arg == "-" || !strings.HasPrefix(arg, "-"):
+			verb = verb.Command(arg) // nil at the first argument of the verb, which ends the flags
+		case takesValue(verb, strings.TrimLeft(arg, "-")):
+			i++ // skip the value
 		case m != nil && takesValue(verb, m[1]):
-			args[i] = "-" + m[1] + "=" + m[2]
+			letter, number := m[1], m[2]
+			args[i] = "-" + letter + "=" + number
 		}
 	}
 	return args

@@ -38,13 +38,13 @@ func forEach(ctx context.Context, streams *console.Streams, names []string, para
 	for i := range outcomes {
 		outcomes[i] = make(chan outcome, 1)
 	}
-	var g errgroup.Group
-	g.SetLimit(parallel + 1) // one goroutine starts the others
-	g.Go(func() error {
+	var group errgroup.Group
+	group.SetLimit(parallel + 1) // one goroutine starts the others
+	group.Go(func() error {
 		for i, name := range names {
-			g.Go(func() error {
+			group.Go(func() error {
 				show, err := work(ctx, name)
-				outcomes[i] <- outcome{show, err}
+				outcomes[i] <- outcome{show: show, err: err}
 				return nil
 			})
 		}
@@ -52,36 +52,37 @@ func forEach(ctx context.Context, streams *console.Streams, names []string, para
 	})
 	var failed []error
 	for _, ch := range outcomes {
-		o := <-ch
-		if o.err == nil && o.show != nil {
-			o.err = o.show()
+		result := <-ch
+		if result.err == nil && result.show != nil {
+			result.err = result.show()
 		}
-		if o.err == nil {
+		if result.err == nil {
 			continue
 		}
-		failed = append(failed, o.err)
-		if len(names) > 1 && ctx.Err() == nil && !errors.Is(o.err, ErrSilent) {
-			streams.Message("%v", o.err)
+		failed = append(failed, result.err)
+		// The caller prints the error of a single name, and an interruption needs no line for each.
+		if len(names) > 1 && ctx.Err() == nil && !errors.Is(result.err, ErrSilent) {
+			streams.Message("%v", result.err)
 		}
 	}
-	_ = g.Wait() // its functions return no errors
+	_ = group.Wait() // its functions return no errors
 	return ReportedFailures(len(names), failed)
 }
 
 // ReportedFailures returns the error of a command that worked on several things and has reported
 // the failures. total is the number of these things.
 func ReportedFailures(total int, failed []error) error {
-	own := slices.IndexFunc(failed, func(err error) bool { return !errors.Is(err, ErrSilent) })
+	firstNotSilent := slices.IndexFunc(failed, func(err error) bool { return !errors.Is(err, ErrSilent) })
 	switch {
 	case len(failed) == 0:
 		return nil
-	case total == 1 || own < 0:
+	case total == 1 || firstNotSilent < 0:
 		return failed[0]
 	}
 	// The first error decides the exit code. So an error that is not ErrSilent, such as an
 	// unreachable farm, moves ahead of the failures of tasks.
-	failed[0], failed[own] = failed[own], failed[0]
-	return &reportedError{failed, total}
+	failed[0], failed[firstNotSilent] = failed[firstNotSilent], failed[0]
+	return &reportedError{failed: failed, total: total}
 }
 
 // reportedError contains several failures that the command has already reported.
@@ -94,7 +95,8 @@ func (e *reportedError) Error() string { return fmt.Sprintf("%d of %d failed", l
 
 func (e *reportedError) Unwrap() []error { return e.failed }
 
-// ReportViewError reports the failure of each namespace on a line of its own.
+// ReportViewError reports the failure of each namespace of a tasks.ViewError on a line of its own,
+// and returns an error with their number. It returns other errors unchanged.
 func ReportViewError(streams *console.Streams, err error) error {
 	var failed *tasks.ViewError
 	if !errors.As(err, &failed) {
@@ -105,5 +107,5 @@ func ReportViewError(streams *console.Streams, err error) error {
 		streams.Message("%v", f)
 		errs = append(errs, f)
 	}
-	return &reportedError{errs, failed.Of}
+	return &reportedError{failed: errs, total: failed.Of}
 }

@@ -66,31 +66,31 @@ func notValid(err error) error {
 // the struct, a tasks.Task or tasks.Map. The flags set its fields.
 func OptionFlags(task any) (flags []cli.Flag) {
 	fields := reflect.ValueOf(task).Elem()
-	for _, o := range taskopts.Table {
-		f := fields.FieldByName(o.Name)
-		if !f.IsValid() || o.Help == "" { // the struct lacks the option, or it has no flag
+	for _, option := range taskopts.Table {
+		f := fields.FieldByName(option.Name)
+		if !f.IsValid() || option.Help == "" { // the struct lacks the option, or it has no flag
 			continue
 		}
 		switch to := f.Addr().Interface().(type) {
 		case *time.Duration:
-			f := DurationFlag(o.Flag, o.Help, to)
-			if o.Name == "Backoff" {
-				f.Action = setBackoff(to)
+			durationFlag := DurationFlag(option.Flag, option.Help, to)
+			if option.Name == "Backoff" {
+				durationFlag.Action = setBackoff(to)
 			}
-			flags = append(flags, f)
+			flags = append(flags, durationFlag)
 		case *int:
-			flags = append(flags, numberFlag(o, to))
+			flags = append(flags, numberFlag(option, to))
 		case *string:
-			flags = append(flags, &cli.StringFlag{Name: o.Flag, Usage: o.Help, Destination: to})
+			flags = append(flags, &cli.StringFlag{Name: option.Flag, Usage: option.Help, Destination: to})
 		case *map[string]string:
-			flags = append(flags, LabelFlag(o.Help, to))
-		case *int64:
-			flags = append(flags, &cli.GenericFlag{Name: o.Flag, Usage: o.Help, Value: Setter(func(text string) (err error) {
+			flags = append(flags, LabelFlag(option.Help, to))
+		case *int64: // a size in bytes
+			flags = append(flags, &cli.GenericFlag{Name: option.Flag, Usage: option.Help, Value: Setter(func(text string) (err error) {
 				*to, err = resources.ParseSize(text)
 				return notValid(err)
 			})})
-		case *map[string]int:
-			flags = append(flags, ListFlag(o.Flag, o.Help, func(all []string) error {
+		case *map[string]int: // counted resources
+			flags = append(flags, ListFlag(option.Flag, option.Help, func(all []string) error {
 				counted, err := resources.ParseCounted(all)
 				*to = taskopts.Counts[int](counted)
 				return notValid(err)
@@ -100,7 +100,8 @@ func OptionFlags(task any) (flags []cli.Flag) {
 	return flags
 }
 
-// numberFlag returns the flag of an option that is a number.
+// numberFlag returns the flag of an option that is a number. FailAfterLosses has a parser of its
+// own.
 func numberFlag(o taskopts.Option, to *int) cli.Flag {
 	if o.Name != "FailAfterLosses" {
 		return &cli.IntFlag{Name: o.Flag, Usage: o.Help, Destination: to}
@@ -111,17 +112,6 @@ func numberFlag(o taskopts.Option, to *int) cli.Flag {
 	})}
 }
 
-// Reword replaces a part of the help of the flag with this name, for a verb in which it has another
-// meaning.
-func Reword(flags []cli.Flag, name, old, text string) {
-	for _, f := range flags {
-		if f.Names()[0] == name {
-			usage := reflect.ValueOf(f).Elem().FieldByName("Usage")
-			usage.SetString(strings.Replace(usage.String(), old, text, 1))
-		}
-	}
-}
-
 // setBackoff corrects the value of --backoff. In package tasks, 0 means the default, and a negative
 // number means no wait.
 func setBackoff(to *time.Duration) func(*cli.Context, time.Duration) error {
@@ -130,9 +120,20 @@ func setBackoff(to *time.Duration) func(*cli.Context, time.Duration) error {
 			return usage.Errorf("--backoff cannot be negative")
 		}
 		if *to == 0 {
-			*to = -1
+			*to = -1 // the user has asked for no wait
 		}
 		return nil
+	}
+}
+
+// Reword replaces a part of the help of the flag with this name, for a verb in which it has another
+// meaning.
+func Reword(flags []cli.Flag, name, old, replacement string) {
+	for _, f := range flags {
+		if f.Names()[0] == name {
+			usage := reflect.ValueOf(f).Elem().FieldByName("Usage")
+			usage.SetString(strings.Replace(usage.String(), old, replacement, 1))
+		}
 	}
 }
 
@@ -161,14 +162,14 @@ func FlagText(f cli.Flag) string {
 	text, usage := strings.Join(names, ", "), doc.GetUsage()
 	// The word in backquotes names the value of the flag.
 	if parts := strings.SplitN(usage, "`", 3); len(parts) == 3 && doc.TakesValue() {
-		text += " " + parts[1]
-		usage = parts[0] + parts[1] + parts[2]
+		before, valueName, after := parts[0], parts[1], parts[2]
+		text += " " + valueName
+		usage = before + valueName + after
 	} else if doc.TakesValue() {
 		text += " N"
 	}
-	switch d := doc.GetDefaultText(); d {
-	case "", "0", "0s", "false", `""`:
-	default:
+	zeroTexts := []string{"", "0", "0s", "false", `""`}
+	if d := doc.GetDefaultText(); !slices.Contains(zeroTexts, d) {
 		usage += " (default: " + strings.Trim(d, `"`) + ")"
 	}
 	if env := doc.GetEnvVars(); len(env) > 0 {
@@ -177,7 +178,8 @@ func FlagText(f cli.Flag) string {
 	return text + "\t" + usage
 }
 
-var wrongValue = sync.OnceValue(func() *regexp.Regexp {
+// invalidValueMessage matches the error of package flag for a value that a flag refuses.
+var invalidValueMessage = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`(?s)^invalid value (".*") for flag -(\S+): (.*)$`)
 })
 
@@ -196,39 +198,49 @@ var concurrencyFlag = sync.OnceValue(func() *regexp.Regexp {
 // FlagError returns the error for wrong flags of a verb. verbs has all verbs of farm, and err is
 // the error of the flag parser.
 func FlagError(path string, flags []cli.Flag, verbs []*cli.Command, err error) error {
-	if m := wrongValue().FindStringSubmatch(err.Error()); m != nil {
+	if m := invalidValueMessage().FindStringSubmatch(err.Error()); m != nil {
 		value, name, reason := m[1], m[2], m[3]
-		if reason == "parse error" {
-			reason = "is not a number"
-			if _, err := strconv.ParseFloat(strings.Trim(value, `"`), 64); err == nil {
-				reason = "is not a whole number in the permitted range"
-			}
-			if slices.ContainsFunc(flags, func(f cli.Flag) bool { _, ok := f.(*Duration); return ok && f.Names()[0] == name }) {
-				reason = "is not a duration such as 90s, 1h30m or 7d"
-			}
+		if reason == "parse error" { // package flag says no more
+			reason = explainParseError(flags, name, value)
 		}
 		return usage.Errorf("%s: %s %s %s", path, Dashed(name), value, reason)
 	}
-	name, unknown := strings.CutPrefix(err.Error(), "flag provided but not defined: -")
-	if !unknown {
+	name, isUnknownFlag := strings.CutPrefix(err.Error(), "flag provided but not defined: -")
+	if !isUnknownFlag {
 		return usage.Errorf("%s: %v", path, err)
 	}
 	name = strings.TrimLeft(name, "-")
-	var hint string
-	meant, _, _ := strings.Cut(otherSpellings[name], " ")
-	has := func(dashed string) bool {
+	return usage.Errorf("%s has no flag %s%s", path, Dashed(name), unknownFlagHint(flags, verbs, name))
+}
+
+// explainParseError says what is wrong with the quoted value of a flag for a number or a duration.
+func explainParseError(flags []cli.Flag, name, value string) string {
+	for _, f := range flags {
+		if _, isDuration := f.(*Duration); isDuration && f.Names()[0] == name {
+			return "is not a duration such as 90s, 1h30m or 7d"
+		}
+	}
+	if _, err := strconv.ParseFloat(strings.Trim(value, `"`), 64); err == nil {
+		return "is not a whole number in the permitted range"
+	}
+	return "is not a number"
+}
+
+// unknownFlagHint guesses what the user meant by a name that is not among the flags, or returns "".
+func unknownFlagHint(flags []cli.Flag, verbs []*cli.Command, name string) string {
+	hasFlag := func(dashed string) bool {
 		return slices.ContainsFunc(flags, func(f cli.Flag) bool { return Dashed(f.Names()[0]) == dashed })
 	}
-	if concurrencyFlag().MatchString(name) && has("--jobs") {
-		hint = "; -j N runs at most N inputs at once"
-	} else if has(meant) {
-		hint = fmt.Sprintf("; did you mean %s?", otherSpellings[name])
-	} else if similar := SimilarFlag(flags, name); similar != "" {
-		hint = fmt.Sprintf("; did you mean %s?", Dashed(similar))
-	} else {
-		hint = ownersHint(verbs, name)
+	if concurrencyFlag().MatchString(name) && hasFlag("--jobs") {
+		return "; -j N runs at most N inputs at once"
 	}
-	return usage.Errorf("%s has no flag %s%s", path, Dashed(name), hint)
+	if meant, _, _ := strings.Cut(otherSpellings[name], " "); hasFlag(meant) {
+		return fmt.Sprintf("; did you mean %s?", otherSpellings[name])
+	}
+	if similar := SimilarFlag(flags, name); similar != "" {
+		return fmt.Sprintf("; did you mean %s?", Dashed(similar))
+	}
+	return verbsWithFlagHint(verbs, name)
 }
 
 // ClientFlags returns the given flags together with those that most client commands have: --addr,

@@ -15,11 +15,11 @@ import (
 func SimilarFlag(flags []cli.Flag, name string) (best string) {
 	name = strings.ReplaceAll(strings.ToLower(name), "_", "-")
 	bestDistance := 0
-	for _, f := range visibleNames(flags) {
-		distance := usage.EditDistance(name, f)
-		isClose := isTypo(name, f, distance) || isBeginning(name, f)
+	for _, candidate := range visibleNames(flags) {
+		distance := usage.EditDistance(name, candidate)
+		isClose := isTypo(name, candidate, distance) || isPrefix(name, candidate)
 		if isClose && (best == "" || distance < bestDistance) {
-			best, bestDistance = f, distance
+			best, bestDistance = candidate, distance
 		}
 	}
 	return best
@@ -37,39 +37,44 @@ func visibleNames(flags []cli.Flag) (names []string) {
 
 // isTypo reports whether two names with an edit distance differ by a slip of the finger.
 func isTypo(typed, flag string, distance int) bool {
-	// Numbers of letters. In a name below shortest, one wrong letter gives another name.
-	const shortest, long = 3, 8
-	letters := func(s string) string { return string(slices.Sorted(slices.Values([]rune(s)))) }
+	// In a short name, one wrong letter gives another name. A long name can have two mistakes.
+	const minLength, longLength = 3, 8
 	switch {
-	case len(typed) < shortest:
+	case len(typed) < minLength:
 		return distance == 0
-	case len(typed) >= long, letters(typed) == letters(flag): // two swapped letters have the distance 2
+	case len(typed) >= longLength, isAnagram(typed, flag): // two swapped letters have the distance 2
 		return distance <= 2
 	}
 	return distance <= 1
 }
 
-// isBeginning reports whether a name is the beginning of a flag. A final y does not count, so retry
-// begins retries.
-func isBeginning(typed, flag string) bool {
+// isAnagram reports whether two words have the same letters in any order.
+func isAnagram(a, b string) bool {
+	return slices.Equal(slices.Sorted(slices.Values([]rune(a))), slices.Sorted(slices.Values([]rune(b))))
+}
+
+// isPrefix reports whether a name is the beginning of a flag. A final y does not count, so "retry"
+// begins "retries".
+func isPrefix(typed, flag string) bool {
 	const shortest = 3
 	stem := strings.TrimSuffix(typed, "y")
 	return len(stem) >= shortest && strings.HasPrefix(flag, stem)
 }
 
-// maxOwners is the greatest number of verbs that a hint names.
-const maxOwners = 5
+// maxHintedVerbs is the greatest number of verbs that a hint names.
+const maxHintedVerbs = 5
 
-// ownersHint names the verbs that have a flag, or returns "" if there are none or many.
-func ownersHint(verbs []*cli.Command, name string) string {
-	owners := ownersOf("farm", verbs, name)
-	if len(owners) == 0 || len(owners) > maxOwners {
+// verbsWithFlagHint names the verbs that have a flag, or returns "" if there are none or many.
+func verbsWithFlagHint(verbs []*cli.Command, name string) string {
+	owners := verbsWithFlag("farm", verbs, name)
+	if len(owners) == 0 || len(owners) > maxHintedVerbs {
 		return ""
 	}
 	return "; it is a flag of " + strings.Join(owners, ", ")
 }
 
-func ownersOf(parent string, verbs []*cli.Command, name string) (owners []string) {
+// verbsWithFlag returns the quoted paths of the verbs and their subcommands that have a flag.
+func verbsWithFlag(parent string, verbs []*cli.Command, name string) (owners []string) {
 	for _, verb := range verbs {
 		path := parent + " " + verb.Name
 		if verb.Hidden || verb.Name == "help" {
@@ -78,7 +83,7 @@ func ownersOf(parent string, verbs []*cli.Command, name string) (owners []string
 		if slices.Contains(visibleNames(verb.Flags), name) {
 			owners = append(owners, fmt.Sprintf("%q", path))
 		}
-		owners = append(owners, ownersOf(path, verb.Subcommands, name)...)
+		owners = append(owners, verbsWithFlag(path, verb.Subcommands, name)...)
 	}
 	return owners
 }

@@ -1,7 +1,6 @@
 package cmdline
 
 import (
-	"fmt"
 	"os"
 
 	"github.com/urfave/cli/v2"
@@ -14,24 +13,18 @@ import (
 // fields of o.
 func OfferFlags(o *offer.Offer) []cli.Flag {
 	var counted []string
-	invalid := func(err error) error {
-		if err != nil {
-			return fmt.Errorf("is not valid: %w", err)
-		}
-		return nil
-	}
 	return []cli.Flag{
 		&cli.IntFlag{Name: "cpus", Usage: "offer `N` CPUs to tasks (default: those that this process may use)", Destination: &o.CPUs},
 		&cli.GenericFlag{Name: "memory", Usage: "offer `SIZE` of memory to tasks, such as 30GiB, and keep the namespaces within it (default: what this process may use, less a reserve)",
 			Value: Setter(func(text string) (err error) {
 				o.Memory, err = resources.ParseSize(text)
-				return invalid(err)
+				return notValid(err)
 			})},
 		&cli.GenericFlag{Name: "resource", Usage: "offer a counted resource as `NAME=COUNT`, or as a list of its units such as gpu=0,2; may be repeated",
 			Value: Setter(func(text string) (err error) {
 				counted = append(counted, text)
 				o.Units, err = offer.ParseUnits(counted, os.LookupEnv)
-				return invalid(err)
+				return notValid(err)
 			})},
 	}
 }

@@ -16,6 +16,7 @@ import (
 )
 
 // WriteSecret returns an action that writes a token to a new file that only this user can read.
+// The only argument of the command names the file, or is "-" for standard output.
 func WriteSecret(streams *console.Streams, token func(*cli.Context) (string, error)) cli.ActionFunc {
 	return Action(1, 1, func(c *cli.Context, args []string) error {
 		text, err := token(c)
@@ -44,25 +45,28 @@ func WriteSecret(streams *console.Streams, token func(*cli.Context) (string, err
 // TokenFromFlags returns the token of --token or in the file of another flag, or nil if neither is
 // set.
 func TokenFromFlags(c *cli.Context, fileFlag string) (*credential.Token, error) {
-	flag, read := "token", credential.Parse
+	hasToken, hasFile, file := c.IsSet("token"), c.IsSet(fileFlag), c.String(fileFlag)
+	// A token has the form farm1-ROLE-AUTHORITY-SECRET.
+	fileLooksLikeToken := strings.HasPrefix(file, "farm1-") && strings.Count(file, "-") == 3
 	switch {
-	case c.IsSet(flag) && c.IsSet(fileFlag):
+	case hasToken && hasFile:
 		return nil, usage.Errorf("use either --token or --%s", fileFlag)
-	// The value has the form of a token.
-	case strings.HasPrefix(c.String(fileFlag), "farm1-") && strings.Count(c.String(fileFlag), "-") == 3:
+	case fileLooksLikeToken:
 		return nil, usage.Errorf("--%s needs the name of a file: use --token for the token itself", fileFlag)
-	case c.IsSet(fileFlag) && c.String(fileFlag) == "":
+	case hasFile && file == "":
 		return nil, usage.Errorf("--%s is empty, but needs the name of a file; an empty variable or setting counts as this flag", fileFlag)
-	case c.IsSet(fileFlag):
-		flag, read = fileFlag, credential.ReadFile
-	case !c.IsSet(flag):
-		// Only a missing flag means no token. An empty value is an error below, so that a mistake
-		// in a script cannot start an open farm.
+	case !hasToken && !hasFile:
+		// Only a missing flag means no token. An empty value is an error, so that a mistake in a
+		// script cannot start an open farm.
 		return nil, nil
 	}
-	t, err := read(c.String(flag))
+	flag, read := "token", credential.Parse
+	if hasFile {
+		flag, read = fileFlag, credential.ReadFile
+	}
+	token, err := read(c.String(flag))
 	if err != nil {
 		return nil, usage.Errorf("--%s: %v", flag, err)
 	}
-	return &t, nil
+	return &token, nil
 }

@@ -14,9 +14,9 @@ import (
 
 // Slurm has the values of --slurm and --allocations.
 type Slurm struct {
-	Used        bool
+	Used        bool // whether --slurm was given
 	options     slurm.Options
-	allocations int
+	allocations int // 0 if --allocations was not given
 }
 
 // Flags returns both flags, with the given usage for --slurm.
@@ -24,12 +24,14 @@ func (s *Slurm) Flags(usage string) []cli.Flag {
 	return []cli.Flag{
 		&cli.GenericFlag{Name: "slurm", Usage: usage, Value: Setter(func(text string) error {
 			options, err := slurm.ParseOptions(text)
-			s.Used, s.options = true, append(s.options, options...)
+			s.Used = true
+			s.options = append(s.options, options...)
 			return err
 		})},
 		&cli.GenericFlag{Name: "allocations", Usage: fmt.Sprintf("with --slurm: have at most `N` allocations, pending or running (default: %d)", slurm.DefaultAllocations),
 			Value: Setter(func(text string) (err error) {
-				if s.allocations, err = strconv.Atoi(text); err != nil || s.allocations < 1 || s.allocations > slurm.MaxAllocations {
+				s.allocations, err = strconv.Atoi(text)
+				if err != nil || s.allocations < 1 || s.allocations > slurm.MaxAllocations {
 					return fmt.Errorf("is not valid: use a number from 1 to %d", slurm.MaxAllocations)
 				}
 				return nil

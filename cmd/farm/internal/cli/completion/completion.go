@@ -1,4 +1,9 @@
 // Package completion completes command lines for shells. It never starts a farm.
+//
+// "farm completion" prints a script, which calls the hidden "farm __complete" at each Tab. That
+// command finds out what the last word is: a verb, a flag, the value of a flag, or an argument.
+// Tables give each value and argument a kind, such as "ns" or "job". The words of a kind are either
+// fixed, or come from the running farm.
 package completion
 
 import (
@@ -130,8 +135,8 @@ func (a *actions) completeCommand() *cli.Command {
 			}
 			ctx, cancel := context.WithTimeout(c.Context, CompleteTimeout)
 			defer cancel()
-			for _, x := range a.completions(ctx, c.App.Commands, words) {
-				fmt.Fprintf(a.io.Out, "%s\t%s\n", x.text, present.Visible(x.about))
+			for _, proposal := range a.completions(ctx, c.App.Commands, words) {
+				fmt.Fprintf(a.io.Out, "%s\t%s\n", proposal.text, present.Visible(proposal.about))
 			}
 			return nil
 		},
@@ -156,11 +161,20 @@ var argKinds = map[string][]string{
 	"node remove": {"node"}, "node drain": {"node"}, "worker drain": {"worker"}, "worker stop": {"worker"}, "completion": {"shell"}, "help": {"verb"}, "example": {"example"},
 }
 
-// flagKinds has the kinds of flag values. Where verbs differ, the key begins with the verb.
+// flagKinds has the kind of each flag's value. The key is the name of the flag, or the path of a
+// verb and the name if verbs differ.
 var flagKinds = map[string]string{
-	"ns": "ns", "job": "job", "parent": "task", "queue": "queue", "unique-while": "while", "engine": "engine", "handler": "handler", "submit label": "label", "cron add label": "label", "task list label": "label", "task retry label": "label", "task remove label": "label", "task cancel label": "label", "task list state": "task state", "task retry state": "parked state", "task remove state": "final state", "task cancel state": "live state", "after": "task", "run after": "job", "map after": "job", "from": "job", "from-all": "job", "cron add catch-up": "catch up", "job list state": "job state", "log-store": "log store", "log-level": "log level",
-	"log-format": "log format", "format": "format", "separator": "separator", "arch": "arch", "use": "grant",
-	"deploy ns": "deployment", "deploy label": "label",
+	"ns": "ns", "job": "job", "parent": "task", "queue": "queue", "unique-while": "while",
+	"engine": "engine", "handler": "handler", "after": "task", "from": "job", "from-all": "job",
+	"log-store": "log store", "log-level": "log level", "log-format": "log format", "format": "format",
+	"separator": "separator", "arch": "arch", "use": "grant",
+	"submit label": "label", "cron add label": "label", "task list label": "label",
+	"task retry label": "label", "task remove label": "label", "task cancel label": "label",
+	"deploy label":    "label",
+	"task list state": "task state", "task retry state": "parked state",
+	"task remove state": "final state", "task cancel state": "live state",
+	"job list state": "job state",
+	"run after":      "job", "map after": "job", "cron add catch-up": "catch up", "deploy ns": "deployment",
 }
 
 // fixedWords has the kinds whose words never change.
@@ -185,27 +199,27 @@ var fixedWords = map[string][]string{
 
 // completions returns the proposals for the last word.
 func (a *actions) completions(ctx context.Context, commands []*cli.Command, words []string) []completion {
-	l := typedWords{commands: commands}
+	typed := typedWords{commands: commands}
 	for _, w := range words[:len(words)-1] {
-		l.add(w)
+		typed.add(w)
 	}
 	last := words[len(words)-1]
 	var out []completion
 	switch {
-	case l.pendingFlag != nil:
-		name := l.pendingFlag.Names()[0]
-		out = a.completionsOfKind(ctx, &l, cmp.Or(flagKinds[l.path+" "+name], flagKinds[name]), last)
-	case strings.HasPrefix(last, "-") && len(l.args) == 0 && !l.flagsEnded:
-		out = flagCompletions(l.flags)
-	case len(l.args) == 0 && len(l.commands) > 0:
-		out = verbCompletions(l.commands)
+	case typed.pendingFlag != nil:
+		name := typed.pendingFlag.Names()[0]
+		out = a.completionsOfKind(ctx, &typed, cmp.Or(flagKinds[typed.path+" "+name], flagKinds[name]), last)
+	case strings.HasPrefix(last, "-") && typed.acceptsFlags():
+		out = flagCompletions(typed.flags)
+	case len(typed.args) == 0 && len(typed.commands) > 0:
+		out = verbCompletions(typed.commands)
 	default:
-		kinds := argKinds[l.path]
+		kinds := argKinds[typed.path]
 		if len(kinds) > 0 {
-			out = a.completionsOfKind(ctx, &l, kinds[min(len(l.args), len(kinds)-1)], last)
+			out = a.completionsOfKind(ctx, &typed, kinds[min(len(typed.args), len(kinds)-1)], last)
 		}
 	}
-	return slices.DeleteFunc(out, func(x completion) bool { return !strings.HasPrefix(x.text, last) })
+	return slices.DeleteFunc(out, func(proposal completion) bool { return !strings.HasPrefix(proposal.text, last) })
 }
 
 // typedWords is the analysis of the words before the last one.
@@ -213,48 +227,61 @@ type typedWords struct {
 	commands    []*cli.Command // verbs that can follow
 	path        string         // path of the verb, such as "task show"
 	flags       []cli.Flag     // flags of the verb
-	args        []string
-	pendingFlag cli.Flag // flag whose value follows, or nil
-	addr        string
-	flagsEnded  bool // whether "--" has ended the flags
+	args        []string       // arguments of the verb
+	pendingFlag cli.Flag       // flag whose value follows, or nil
+	addr        string         // value of --addr
+	flagsEnded  bool           // whether "--" has ended the flags
 }
 
-func (l *typedWords) add(w string) {
+// acceptsFlags reports whether the next word can be a flag. Flags come before all arguments.
+func (t *typedWords) acceptsFlags() bool { return len(t.args) == 0 && !t.flagsEnded }
+
+// add analyses the next word.
+func (t *typedWords) add(word string) {
 	switch {
-	case l.pendingFlag != nil:
-		if l.pendingFlag.Names()[0] == "addr" {
-			l.addr = w
+	case t.pendingFlag != nil:
+		if t.pendingFlag.Names()[0] == "addr" {
+			t.addr = word
 		}
-		l.pendingFlag = nil
-		return
-	case w == "--" && !l.flagsEnded:
-		l.flagsEnded = true
-		return
-	case strings.HasPrefix(w, "-") && len(w) > 1 && len(l.args) == 0 && !l.flagsEnded:
-		name, value, given := strings.Cut(strings.TrimLeft(w, "-"), "=")
-		for _, f := range l.flags {
-			if d, ok := f.(cli.DocGenerationFlag); ok && d.TakesValue() && slices.Contains(f.Names(), name) && !given {
-				l.pendingFlag = f
-			}
-		}
-		if given && name == "addr" {
-			l.addr = value
+		t.pendingFlag = nil
+	case word == "--" && !t.flagsEnded:
+		t.flagsEnded = true
+	case strings.HasPrefix(word, "-") && len(word) > 1 && t.acceptsFlags():
+		t.addFlag(word)
+	default:
+		t.addVerbOrArg(word)
+	}
+}
+
+func (t *typedWords) addFlag(word string) {
+	name, value, hasValue := strings.Cut(strings.TrimLeft(word, "-"), "=")
+	if hasValue {
+		if name == "addr" {
+			t.addr = value
 		}
 		return
 	}
-	if len(l.args) == 0 {
-		for _, c := range l.commands {
-			if c.HasName(w) {
-				l.commands, l.path, l.flags = c.Subcommands, strings.TrimSpace(l.path+" "+c.Name), c.VisibleFlags()
-				// Package cli gives "help" subcommands, but its argument is a verb.
-				if l.path == "help" {
-					l.commands = nil
-				}
-				return
-			}
+	for _, f := range t.flags {
+		if doc, ok := f.(cli.DocGenerationFlag); ok && doc.TakesValue() && slices.Contains(f.Names(), name) {
+			t.pendingFlag = f
 		}
 	}
-	l.args = append(l.args, w)
+}
+
+func (t *typedWords) addVerbOrArg(word string) {
+	i := slices.IndexFunc(t.commands, func(c *cli.Command) bool { return c.HasName(word) })
+	if i < 0 || len(t.args) > 0 {
+		t.args = append(t.args, word)
+		return
+	}
+	verb := t.commands[i]
+	t.commands = verb.Subcommands
+	t.path = strings.TrimSpace(t.path + " " + verb.Name)
+	t.flags = verb.VisibleFlags()
+	// Package cli gives "help" subcommands, but its argument is a verb.
+	if t.path == "help" {
+		t.commands = nil
+	}
 }
 
 func verbCompletions(commands []*cli.Command) []completion {
@@ -282,7 +309,7 @@ func flagCompletions(flags []cli.Flag) []completion {
 }
 
 // completionsOfKind returns the words of a kind. If the farm does not answer, it returns none.
-func (a *actions) completionsOfKind(ctx context.Context, l *typedWords, kind, last string) []completion {
+func (a *actions) completionsOfKind(ctx context.Context, typed *typedWords, kind, last string) []completion {
 	switch {
 	case kind == "":
 		return nil
@@ -295,7 +322,7 @@ func (a *actions) completionsOfKind(ctx context.Context, l *typedWords, kind, la
 		}
 		return out
 	}
-	conn, err := a.farm.ConnectRunning(ctx, cmp.Or(l.addr, os.Getenv(cmdline.AddrEnv)))
+	conn, err := a.farm.ConnectRunning(ctx, cmp.Or(typed.addr, os.Getenv(cmdline.AddrEnv)))
 	if err != nil {
 		return nil
 	}
@@ -303,10 +330,10 @@ func (a *actions) completionsOfKind(ctx context.Context, l *typedWords, kind, la
 	switch kind {
 	case "ns":
 		return namespaceCompletions(ctx, conn, last)
-	case "key":
-		return keyCompletions(ctx, conn, l.args[0])
+	case "key": // a variable of the namespace in the first argument
+		return keyCompletions(ctx, conn, typed.args[0])
 	case "deployed method":
-		return callCompletions(ctx, conn, l.args[0], last)
+		return callCompletions(ctx, conn, typed.args[0], last)
 	case "task":
 		return taskCompletions(ctx, conn)
 	case "job":
@@ -318,11 +345,12 @@ func (a *actions) completionsOfKind(ctx context.Context, l *typedWords, kind, la
 	case "deployment":
 		return deploymentCompletions(ctx, conn)
 	case "handler", "label", "grant":
-		return workerCompletions(ctx, conn, kind)
+		return capabilityCompletions(ctx, conn, kind)
 	case "worker":
 		return workerNameCompletions(ctx, conn)
+	default: // "node"
+		return nodeCompletions(ctx, conn)
 	}
-	return nodeCompletions(ctx, conn)
 }
 
 func queueCompletions(ctx context.Context, conn *connect.Connection) (out []completion) {
@@ -336,14 +364,14 @@ func queueCompletions(ctx context.Context, conn *connect.Connection) (out []comp
 	return out
 }
 
-// workerCompletions returns the handlers, the grants or the labels of all workers.
-func workerCompletions(ctx context.Context, conn *connect.Connection, kind string) (out []completion) {
-	s, err := conn.Status(ctx)
+// capabilityCompletions returns the handlers, the grants or the labels of all workers.
+func capabilityCompletions(ctx context.Context, conn *connect.Connection, kind string) (out []completion) {
+	status, err := conn.Status(ctx)
 	if err != nil {
 		return nil
 	}
 	about := map[string]string{}
-	for _, w := range s.Workers {
+	for _, w := range status.Workers {
 		names := kinds.FormatLabels(w.Labels)
 		switch kind {
 		case "handler":
@@ -375,18 +403,19 @@ func namespaceCompletions(ctx context.Context, conn *connect.Connection, last st
 	return out
 }
 
+// keyCompletions returns the variables of the first namespace of a selection.
 func keyCompletions(ctx context.Context, conn *connect.Connection, selection string) []completion {
-	v, err := conn.Select(ctx, selection)
+	selected, err := conn.Select(ctx, selection)
 	if err != nil {
 		return nil
 	}
-	n, err := conn.Namespace(v.Names()[0]).Stale().Show(ctx)
+	info, err := conn.Namespace(selected.Names()[0]).Stale().Show(ctx)
 	if err != nil {
 		return nil
 	}
 	var out []completion
-	for _, x := range n.Variables {
-		out = append(out, completion{x.Name, x.Type})
+	for _, variable := range info.Variables {
+		out = append(out, completion{variable.Name, variable.Type})
 	}
 	return out
 }
@@ -416,23 +445,23 @@ func jobCompletions(ctx context.Context, conn *connect.Connection) []completion 
 }
 
 func nodeCompletions(ctx context.Context, conn *connect.Connection) []completion {
-	s, err := conn.Status(ctx)
+	status, err := conn.Status(ctx)
 	if err != nil {
 		return nil
 	}
 	var out []completion
-	for _, n := range s.Nodes {
+	for _, n := range status.Nodes {
 		out = append(out, completion{n.ID, n.Role})
 	}
 	return out
 }
 
 func workerNameCompletions(ctx context.Context, conn *connect.Connection) (out []completion) {
-	s, err := conn.Status(ctx)
+	status, err := conn.Status(ctx)
 	if err != nil {
 		return nil
 	}
-	for _, w := range s.Workers {
+	for _, w := range status.Workers {
 		out = append(out, completion{w.ID, w.State})
 	}
 	return out
@@ -443,8 +472,8 @@ func deploymentCompletions(ctx context.Context, conn *connect.Connection) (out [
 	if err != nil {
 		return nil
 	}
-	for _, i := range list {
-		out = append(out, completion{i.Pattern, i.Source})
+	for _, deployment := range list {
+		out = append(out, completion{deployment.Pattern, deployment.Source})
 	}
 	return out
 }
@@ -452,16 +481,16 @@ func deploymentCompletions(ctx context.Context, conn *connect.Connection) (out [
 // callCompletions offers the methods of a namespace. It offers "Pay" in place of "Account.Pay" if
 // the deployment names that type, unless the user has begun to type the long form.
 func callCompletions(ctx context.Context, conn *connect.Connection, namespace, last string) (out []completion) {
-	d, err := conn.DeployedMethods(ctx, namespace)
+	deployed, err := conn.DeployedMethods(ctx, namespace)
 	if err != nil {
 		return nil
 	}
-	for _, method := range d.Methods {
-		text := strings.TrimPrefix(method, d.Type+".")
+	for _, method := range deployed.Methods {
+		text := strings.TrimPrefix(method, deployed.Type+".")
 		if !strings.HasPrefix(text, last) {
 			text = method
 		}
-		out = append(out, completion{text, d.Signatures[method].Text})
+		out = append(out, completion{text, deployed.Signatures[method].Text})
 	}
 	return out
 }
@@ -471,8 +500,8 @@ func scheduleCompletions(ctx context.Context, conn *connect.Connection) (out []c
 	if err != nil {
 		return nil
 	}
-	for _, i := range list {
-		out = append(out, completion{i.Name, i.Spec})
+	for _, schedule := range list {
+		out = append(out, completion{schedule.Name, schedule.Spec})
 	}
 	return out
 }

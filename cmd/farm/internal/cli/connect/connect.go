@@ -2,9 +2,9 @@
 // It never prints data.
 //
 // A local farm is a group of nodes on this machine, with its data in the folder .farm. If none is
-// running, a command starts a temporary one, which ends when no command has a claim on it any more.
-// Such a farm holds (pauses) the unfinished jobs with --here of earlier commands, so that they do
-// not write into the user's folder unasked.
+// running, a command starts a temporary one. Each other command that uses this farm has a claim on
+// it, and the farm ends with the last claim. A temporary farm holds (pauses) the unfinished jobs of
+// earlier commands that run in the user's folder (--here), so that they do not write there unasked.
 package connect
 
 import (
@@ -30,7 +30,7 @@ import (
 	"farm/tasks"
 )
 
-// DialTimeout limits the time for the first connection to a farm, not counting the name server's.
+// DialTimeout limits the time for the first connection to a farm, without the lookup of its name.
 const DialTimeout = 5 * time.Second
 
 // Connector connects one command to its farm.
@@ -55,8 +55,9 @@ type Connector struct {
 	// jobs are held.
 	Subjects []string
 
-	hasPassedOn bool // the next command of a pipe takes over the local farm
-	follows     bool // this command has claimed the local farm of the previous one in a pipe
+	// See pipe.go.
+	hasPassedOn   bool // the next command of a pipe takes over the local farm
+	followsInPipe bool // this command has claimed the local farm of the previous one in a pipe
 }
 
 // New returns a Connector that writes its messages to streams.
@@ -69,9 +70,9 @@ func New(streams *console.Streams) *Connector {
 // Connection is a client with the resources that must be released after it.
 type Connection struct {
 	*tasks.Client
-	release   func()
-	local     bool // whether this command started the farm and will stop it
-	temporary bool // whether the farm is temporary; only such a farm holds jobs
+	release     func() // gives up the claim on a local farm, or stops the farm; can be nil
+	startedFarm bool   // whether this command started the farm and will stop it
+	temporary   bool   // whether the farm is temporary; only such a farm holds jobs
 
 	lacks map[string]string // by kind of work: why the local nodes cannot run it
 }
@@ -86,7 +87,7 @@ func (c *Connection) Close() {
 
 // StartedFarm reports whether this command has started the farm, whose workers then have its
 // environment.
-func (c *Connection) StartedFarm() bool { return c.local }
+func (c *Connection) StartedFarm() bool { return c.startedFarm }
 
 // IsTemporary reports whether the farm ends with the commands that use it.
 func (c *Connection) IsTemporary() bool { return c.temporary }
@@ -102,44 +103,45 @@ func (c *Connection) LetFarmStop() {
 }
 
 // With connects to a farm, calls fn, and closes the connection.
-func (f *Connector) With(c *cli.Context, fn func(ctx context.Context, conn *Connection) error) error {
-	conn, err := f.Connect(c.Context, c.String("addr"))
+func (c *Connector) With(cliCtx *cli.Context, fn func(ctx context.Context, conn *Connection) error) error {
+	conn, err := c.Connect(cliCtx.Context, cliCtx.String("addr"))
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
-	return fn(c.Context, conn)
+	return fn(cliCtx.Context, conn)
 }
 
 // Action returns the action of a verb that needs a connection. It checks the number of the
 // arguments first, as cmdline.Action does.
-func (f *Connector) Action(minArgs, maxArgs int, do func(ctx context.Context, conn *Connection, c *cli.Context, args []string) error) cli.ActionFunc {
-	return cmdline.Action(minArgs, maxArgs, func(c *cli.Context, args []string) error {
-		return f.With(c, func(ctx context.Context, conn *Connection) error { return do(ctx, conn, c, args) })
+func (c *Connector) Action(minArgs, maxArgs int, do func(ctx context.Context, conn *Connection, cliCtx *cli.Context, args []string) error) cli.ActionFunc {
+	return cmdline.Action(minArgs, maxArgs, func(cliCtx *cli.Context, args []string) error {
+		return c.With(cliCtx, func(ctx context.Context, conn *Connection) error { return do(ctx, conn, cliCtx, args) })
 	})
 }
 
 // connectFarm connects to the nodes of addr. Without an address it connects to the local
 // farm of this folder or of the nearest one above, and starts that farm if it is not
 // running. If there is no such folder, it prefers the farm of a login to a new one.
-func (f *Connector) connectFarm(ctx context.Context, addr string) (*Connection, error) {
+func (c *Connector) connectFarm(ctx context.Context, addr string) (*Connection, error) {
 	for {
 		conn, err := connectRunning(ctx, addr)
 		// In a pipe, the first command has already named the held jobs.
-		if err == nil && conn.temporary && !f.follows {
-			f.findHeld(ctx, conn)
+		if err == nil && conn.temporary && !c.followsInPipe {
+			c.reportAllHeld(ctx, conn)
 		}
 		if !errors.Is(err, localfarm.ErrNotRunning) {
 			return conn, err
 		}
 		dir, found := datafolder.FindLocal()
-		if !found && f.OnlyReads {
+		if !found && c.OnlyReads {
 			return nil, ErrNoFarm
 		}
-		conn, err = f.startLocal(ctx, dir)
-		if !errors.Is(err, localfarm.ErrInUse) { // another command has started the farm: use it
+		conn, err = c.startLocal(ctx, dir)
+		if !errors.Is(err, localfarm.ErrInUse) {
 			return conn, err
 		}
+		// Another command has started the farm meanwhile, so connect again.
 	}
 }
 
@@ -171,6 +173,7 @@ func connectRunning(ctx context.Context, addr string) (*Connection, error) {
 func OfferOnce(o offer.Offer) func(node int) []string {
 	first := []string{"--cpus", strconv.Itoa(o.CPUs), "--memory", fmt.Sprint(o.Memory, "B")}
 	for name, units := range o.Units {
+		// The final comma makes a single unit a list, and not a count.
 		first = append(first, "--resource", name+"="+strings.Join(units, ",")+",")
 	}
 	return func(node int) []string {
@@ -182,43 +185,54 @@ func OfferOnce(o offer.Offer) func(node int) []string {
 }
 
 // startLocal starts the farm in dir. Closing the connection stops the farm.
-func (f *Connector) startLocal(ctx context.Context, dir string) (*Connection, error) {
-	args, err := LogStoreArgs(f.io, dir)
+func (c *Connector) startLocal(ctx context.Context, dir string) (*Connection, error) {
+	args, err := LogStoreArgs(c.io, dir)
 	if err != nil {
 		return nil, err
 	}
-	f.io.Message("starting a local farm of three nodes in %s for this command (\"farm dev\" keeps one running)", dir)
-	c, err := localfarm.Start(ctx, localfarm.ClusterOptions{Dir: dir, AnyPorts: true, Args: args, NodeArgs: OfferOnce(offer.Offer{}),
-		NodeSlots: f.nodeSlots(), NoSandbox: f.NoSandbox, BeforeWork: f.holdEarlierJobs, OnExit: f.tellOfFirstExit()})
+	c.io.Message("starting a local farm of three nodes in %s for this command (\"farm dev\" keeps one running)", dir)
+	cluster, err := localfarm.Start(ctx, localfarm.ClusterOptions{
+		Dir:        dir,
+		AnyPorts:   true,
+		Args:       args,
+		NodeArgs:   OfferOnce(offer.Offer{}),
+		NodeSlots:  c.nodeSlots(),
+		NoSandbox:  c.NoSandbox,
+		BeforeWork: c.holdEarlierJobs,
+		OnExit:     c.firstExitReporter(),
+	})
 	if err != nil {
 		return nil, fmt.Errorf("start a local farm: %w", err)
 	}
-	tellOfSandbox(f.io, c) // a command that needs a lacking kind reports that itself
-	conn, err := dialOr(ctx, c.Addrs(), func() {
-		f.awaitUsers(ctx, c)
-		if err := c.Stop(); err != nil {
-			f.io.Message("stop the local farm: %v", err)
+	// If the nodes cannot run some kind of work, only a command that needs this kind reports it.
+	reportMissingSandbox(c.io, cluster)
+	conn, err := dialOrRelease(ctx, cluster.Addrs(), func() {
+		c.awaitOtherCommands(ctx, cluster)
+		if err := cluster.Stop(); err != nil {
+			c.io.Message("stop the local farm: %v", err)
 		}
 	})
 	if err == nil {
-		conn.local, conn.temporary, conn.lacks = true, true, c.LacksByKind()
+		conn.startedFarm = true
+		conn.temporary = true
+		conn.lacks = cluster.LacksByKind()
 	}
 	return conn, err
 }
 
-// tellOfFirstExit returns a function that prints why the first node of a local farm has ended.
-// Nothing restarts these nodes, and the command would otherwise report only that the farm is
-// unreachable.
-func (f *Connector) tellOfFirstExit() func(int, error) {
+// firstExitReporter returns a function that prints why a node of a local farm has ended, but only
+// for the first such exit. Nothing restarts these nodes, and the command would otherwise report
+// only that the farm is unreachable.
+func (c *Connector) firstExitReporter() func(int, error) {
 	var first sync.Once
 	return func(_ int, err error) {
-		first.Do(func() { f.io.Message("%v", err) })
+		first.Do(func() { c.io.Message("%v", err) })
 	}
 }
 
-// dialOr connects to addrs. After an error it calls release; otherwise closing the
+// dialOrRelease connects to addrs. After an error it calls release; otherwise closing the
 // connection does.
-func dialOr(ctx context.Context, addrs []string, release func()) (*Connection, error) {
+func dialOrRelease(ctx context.Context, addrs []string, release func()) (*Connection, error) {
 	client, err := DialWith(ctx, tasks.Options{}, addrs)
 	if err != nil {
 		release()
@@ -228,10 +242,11 @@ func dialOr(ctx context.Context, addrs []string, release func()) (*Connection, e
 }
 
 // DialWith connects to addrs within DialTimeout.
-func DialWith(ctx context.Context, o tasks.Options, addrs []string) (*tasks.Client, error) {
-	first, cancel := hosts.WithTimeout(ctx, DialTimeout)
+func DialWith(ctx context.Context, options tasks.Options, addrs []string) (*tasks.Client, error) {
+	dialCtx, cancel := hosts.WithTimeout(ctx, DialTimeout)
 	defer cancel()
-	client, err := o.Dial(taskopts.FollowingEngine(first), addrs...)
+	client, err := options.Dial(taskopts.FollowingEngine(dialCtx), addrs...)
+	// After an interruption, its cause says more than the error of the dial.
 	if err != nil && ctx.Err() != nil && !errors.Is(err, tasks.ErrTimeout) {
 		return nil, context.Cause(ctx)
 	}
@@ -280,8 +295,8 @@ func TokenFor(ctx context.Context, addr string) (*credential.Token, error) {
 
 // WarnLocalFarmStops tells the user that unfinished work stops with a local farm that this
 // command or its pipe has started.
-func (f *Connector) WarnLocalFarmStops(conn *Connection) {
-	if conn.local || (conn.temporary && f.follows) {
-		f.io.Message("the local farm stops with this command; the work continues when a farm runs in this folder again")
+func (c *Connector) WarnLocalFarmStops(conn *Connection) {
+	if conn.startedFarm || (conn.temporary && c.followsInPipe) {
+		c.io.Message("the local farm stops with this command; the work continues when a farm runs in this folder again")
 	}
 }

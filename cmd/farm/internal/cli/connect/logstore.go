@@ -16,15 +16,15 @@ const logStoreVariable = "FARM_LOG_STORE"
 // the environment. An existing farm keeps its log store, and the user gets a message.
 func LogStoreArgs(streams *console.Streams, dir string) ([]string, error) {
 	kind := os.Getenv(logStoreVariable)
-	switch kind {
-	case "":
+	if kind == "" {
 		return nil, nil
-	case "wal", "boltdb":
-	default:
+	}
+	if kind != "wal" && kind != "boltdb" {
 		return nil, usage.Errorf("%s=%.100q is unknown: the log stores are wal and boltdb", logStoreVariable, kind)
 	}
 	entries, _ := os.ReadDir(dir) // a new farm has no folder, and its start reports other errors
 	for _, node := range entries {
+		// Each node records its log store in this file.
 		stored, err := os.ReadFile(filepath.Join(dir, node.Name(), "raft", "log-store"))
 		if err == nil && strings.TrimSpace(string(stored)) != kind {
 			const text = `the farm in %s keeps its log store, because %s=%s applies only to a new farm; to start a new farm, ` +

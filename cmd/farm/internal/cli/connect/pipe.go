@@ -42,63 +42,68 @@ func pipeOf(stream any) *os.File {
 
 // FollowPipe calls read, which reads standard input to its end. It then keeps the local farm of the
 // command before this one running until release is called.
-func (f *Connector) FollowPipe(ctx context.Context, addr string, read func() error) (release func(), err error) {
-	if in := pipeOf(f.io.In); in != nil {
+func (c *Connector) FollowPipe(ctx context.Context, addr string, read func() error) (release func(), err error) {
+	if in := pipeOf(c.io.In); in != nil {
 		// If the lock fails, the farm just stops and starts again.
 		_ = disk.TryLock(in, disk.ExclusiveLock)
 	}
-	if err := read(); err != nil || credential.OrLogin(addr) != "" {
+	if err := read(); err != nil {
 		return func() {}, err
+	}
+	if isRemote := credential.OrLogin(addr) != ""; isRemote {
+		return func() {}, nil
 	}
 	dir, _ := datafolder.FindLocal()
 	attached, err := localfarm.Attach(ctx, dir)
 	if err != nil {
 		return func() {}, nil //nolint:nilerr // Connect starts the farm, or reports the error
 	}
-	f.follows = true
+	c.followsInPipe = true
 	return attached.Release, nil
 }
 
 // IsFollowed reports whether the next command of a pipe waits for the ID of this command's job.
-func (f *Connector) IsFollowed() bool {
-	out := pipeOf(f.io.OutFile())
+func (c *Connector) IsFollowed() bool {
+	out := pipeOf(c.io.OutFile())
 	return out != nil && disk.IsLocked(out)
 }
 
 // IsUnread reports whether standard output is a pipe whose reader has ended.
-func (f *Connector) IsUnread() bool {
-	out := pipeOf(f.io.OutFile())
+func (c *Connector) IsUnread() bool {
+	out := pipeOf(c.io.OutFile())
 	if out == nil {
 		return false
 	}
+	// A poll with the timeout 0 returns at once.
 	state := []unix.PollFd{{Fd: int32(out.Fd()), Events: unix.POLLOUT}}
 	_, err := unix.Poll(state, 0)
 	return err == nil && state[0].Revents&(unix.POLLERR|unix.POLLHUP) != 0
 }
 
-// PassOn ends the standard output of a command that IsFollowed, and lets the next command take over
-// its local farm.
-func (f *Connector) PassOn(ctx context.Context, conn *Connection) {
+// PassOn closes standard output, and gives the next command of the pipe the time to claim the
+// temporary farm. The caller has checked IsFollowed.
+func (c *Connector) PassOn(ctx context.Context, conn *Connection) {
 	if !conn.temporary {
 		return
 	}
-	f.hasPassedOn = true
-	_ = pipeOf(f.io.OutFile()).Close() // the next command reports a missing ID
+	c.hasPassedOn = true
+	_ = pipeOf(c.io.OutFile()).Close() // the next command reports a missing ID
 	select {
 	case <-time.After(claimTime):
 	case <-ctx.Done():
 	}
 }
 
-// awaitUsers waits until no other command uses a farm that this one has started, or until ctx ends.
-func (f *Connector) awaitUsers(ctx context.Context, c *localfarm.Cluster) {
-	err := c.WaitUnused(ctx)
+// awaitOtherCommands waits until no other command uses a farm that this one has started, or until
+// ctx ends.
+func (c *Connector) awaitOtherCommands(ctx context.Context, cluster *localfarm.Cluster) {
+	err := cluster.WaitUnused(ctx)
 	if err != nil && ctx.Err() == nil {
-		f.io.Message("%v", err)
+		c.io.Message("%v", err)
 	}
-	if err != nil && f.hasPassedOn { // Ctrl-C has reached the later commands too
+	if err != nil && c.hasPassedOn { // Ctrl-C has reached the later commands too
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), interruptTime)
 		defer cancel()
-		_ = c.WaitUnused(ctx) // the farm stops in any case
+		_ = cluster.WaitUnused(ctx) // the farm stops in any case
 	}
 }

@@ -8,18 +8,19 @@ import "farm/internal/work/resources/offer"
 // Each node needs at least one slot. The first node gets all remaining slots, because only that
 // node runs the tasks that ask for resources. With 8 CPUs, three nodes get 6, 1 and 1 slots. If the
 // machine offers counted resources, such as GPUs, the first node gets at least one slot for each
-// unit, as far as there are CPUs.
+// unit, as far as there are CPUs. stated has the values of the user's flags.
 func ShareCPUs(stated offer.Offer) func(node, nodes int) int {
-	o, _ := offer.Detect().Complete(stated, 0, offer.NodeReserve)
-	forUnits := 1
-	for _, units := range o.Units {
-		forUnits = max(forUnits, min(len(units), o.CPUs))
+	// Fill in what the user has left out. The second result, a number of slots, is not needed.
+	machine, _ := offer.Detect().Complete(stated, 0, offer.NodeReserve)
+	slotsForUnits := 1
+	for _, units := range machine.Units {
+		slotsForUnits = max(slotsForUnits, min(len(units), machine.CPUs))
 	}
 	return func(node, nodes int) int {
 		if node > 0 {
 			return 1
 		}
-		return max(o.CPUs-(nodes-1), forUnits)
+		return max(machine.CPUs-(nodes-1), slotsForUnits)
 	}
 }
 
@@ -27,9 +28,18 @@ func ShareCPUs(stated offer.Offer) func(node, nodes int) int {
 // farm.
 const maxLeastSlots = 256
 
-// withSlots wraps the function share. It adds slots to the first node until the whole farm has the
-// given total, or maxLeastSlots. Each other node has one slot.
-func withSlots(total int, share func(node, nodes int) int) func(node, nodes int) int {
+// nodeSlots returns the slots of the nodes of a farm that this command starts.
+func (c *Connector) nodeSlots() func(node, nodes int) int {
+	share := withTotalSlots(c.LeastSlots, ShareCPUs(offer.Offer{}))
+	if c.AsksForResources { // such work runs only on the first node, which then needs all slots
+		return withFirstNodeSlots(share, max(offer.Detect().CPUs, min(c.LeastSlots, maxLeastSlots)))
+	}
+	return share
+}
+
+// withTotalSlots wraps the function share. It adds slots to the first node until the whole farm has
+// the given total, or maxLeastSlots. Each other node has one slot.
+func withTotalSlots(total int, share func(node, nodes int) int) func(node, nodes int) int {
 	return func(node, nodes int) int {
 		if node > 0 {
 			return share(node, nodes)
@@ -38,18 +48,9 @@ func withSlots(total int, share func(node, nodes int) int) func(node, nodes int)
 	}
 }
 
-// nodeSlots returns the slots of the nodes of a farm that this command starts.
-func (f *Connector) nodeSlots() func(node, nodes int) int {
-	share := withSlots(f.LeastSlots, ShareCPUs(offer.Offer{}))
-	if f.AsksForResources {
-		return raiseFirst(share, max(offer.Detect().CPUs, min(f.LeastSlots, maxLeastSlots)))
-	}
-	return share
-}
-
-// raiseFirst wraps the function share, and raises the slots of the first node to the given number.
-// The other nodes keep their slots.
-func raiseFirst(share func(node, nodes int) int, slots int) func(node, nodes int) int {
+// withFirstNodeSlots wraps the function share, and raises the slots of the first node to the given
+// number. The other nodes keep their slots.
+func withFirstNodeSlots(share func(node, nodes int) int, slots int) func(node, nodes int) int {
 	return func(node, nodes int) int {
 		if node > 0 {
 			return share(node, nodes)

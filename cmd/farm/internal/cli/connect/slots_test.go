@@ -32,7 +32,7 @@ func TestShareCPUs(t *testing.T) {
 
 func TestWithSlots(t *testing.T) {
 	for least, want := range map[int]int{-1: 2, 0: 2, 4: 2, 8: 6, 5000: maxLeastSlots - 2} {
-		slots := withSlots(least, ShareCPUs(offer.Offer{CPUs: 4}))
+		slots := withTotalSlots(least, ShareCPUs(offer.Offer{CPUs: 4}))
 		if got := []int{slots(0, 3), slots(1, 3), slots(2, 3)}; !slices.Equal(got, []int{want, 1, 1}) {
 			t.Errorf("at least %d: %v, want %d for the first node", least, got, want)
 		}

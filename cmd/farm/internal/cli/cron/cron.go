@@ -40,18 +40,35 @@ func Commands(streams *console.Streams, farm *connect.Connector) []*cli.Command 
 func (a *actions) cronCommand() *cli.Command {
 	return &cli.Command{
 		Name: "cron", Usage: "submit tasks at times of a calendar", UsageText: "farm cron VERB [flags] [args]",
-		Subcommands: []*cli.Command{a.cronAddCommand(), a.cronLsCommand(), a.cronShowCommand(),
+		Subcommands: []*cli.Command{a.cronAddCommand(), a.cronListCommand(), a.cronShowCommand(),
 			a.cronVerb("pause", "pause schedules", "A paused schedule skips its times.",
 				func(ctx context.Context, conn *connect.Connection, name string) (any, error) {
-					i, err := conn.PauseSchedule(ctx, name)
-					return view.Schedule(i), err
+					schedule, err := conn.PauseSchedule(ctx, name)
+					return view.Schedule(schedule), err
 				}),
 			a.cronVerb("resume", "resume paused schedules", "",
 				func(ctx context.Context, conn *connect.Connection, name string) (any, error) {
-					i, err := conn.ResumeSchedule(ctx, name)
-					return view.Schedule(i), err
+					schedule, err := conn.ResumeSchedule(ctx, name)
+					return view.Schedule(schedule), err
 				}),
 			a.cronRemoveCommand(), a.cronRunCommand(), a.cronHandOverCommand()},
+	}
+}
+
+// cronVerb returns the command of a verb that changes schedules by their names. change returns
+// the object that --json prints for a schedule, or nil.
+func (a *actions) cronVerb(name, about, description string, change func(context.Context, *connect.Connection, string) (any, error)) *cli.Command {
+	return &cli.Command{
+		Name: name, Usage: about, UsageText: fmt.Sprintf("farm cron %s [flags] NAME...", name), Description: description, Flags: cmdline.ClientFlags(),
+		Action: a.farm.Action(1, -1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
+			return cmdline.ForEach(ctx, a.io, args, func(ctx context.Context, name string) (func() error, error) {
+				result, err := change(ctx, conn, name)
+				if err != nil || result == nil || !c.Bool("json") {
+					return nil, err
+				}
+				return func() error { return a.io.PrintJSON(result) }, nil
+			})
+		}),
 	}
 }
 
@@ -74,23 +91,23 @@ func (a *actions) cronHandOverCommand() *cli.Command {
 				return usage.Errorf(`cron hand-over: --to must name a token from "farm token list"`)
 			}
 			return cmdline.ForEach(ctx, a.io, args, func(ctx context.Context, name string) (func() error, error) {
-				i, err := conn.HandOverSchedule(ctx, name, c.String("to"))
+				schedule, err := conn.HandOverSchedule(ctx, name, c.String("to"))
 				if err != nil {
 					return nil, err
 				}
 				return func() error {
-					defer a.warnTokenExpires(i)
-					return a.io.PrintObject(c.Bool("json"), view.Schedule(i), func() { a.io.Message("schedule %s has the rights of token %s", i.Name, i.By) })
+					defer a.warnTokenExpires(schedule)
+					return a.io.PrintObject(c.Bool("json"), view.Schedule(schedule), func() { a.io.Message("schedule %s has the rights of token %s", schedule.Name, schedule.By) })
 				}, nil
 			})
 		}),
 	}
 }
 
-func (a *actions) warnTokenExpires(i *tasks.ScheduleInfo) {
-	if !i.TokenExpires.IsZero() {
+func (a *actions) warnTokenExpires(schedule *tasks.ScheduleInfo) {
+	if !schedule.TokenExpires.IsZero() {
 		a.io.Message(`schedule %s stops at %s, when token %s expires; an administrator can prevent that with "farm cron hand-over --to TOKEN %[1]s"`,
-			i.Name, i.TokenExpires.Format(time.RFC3339), i.By)
+			schedule.Name, schedule.TokenExpires.Format(time.RFC3339), schedule.By)
 	}
 }
 
@@ -123,16 +140,18 @@ func (a *actions) cronAddCommand() *cli.Command {
 			&cli.BoolFlag{Name: "replace", Usage: "replace an existing schedule", Destination: &o.schedule.Replace},
 			cmdline.DurationFlag("deadline", "let the task fail if it has not finished `TIME` after its submission", &o.Task.Within))...),
 		Action: cmdline.Action(2, -1, func(c *cli.Context, args []string) error {
-			args, after := work.SplitArgs(args)
+			args, afterDashes := work.SplitArgs(args)
 			if err := cmdline.CountArgs(c, args, 2, 3); err != nil {
 				return err
 			}
+			o.schedule.Name, o.schedule.Spec = args[0], args[1]
+			// The words after "--" are the arguments of a program, or without one a command.
 			if len(args) == 3 {
-				o.Task.Argv = after
+				o.File = args[2]
+				o.Task.Argv = afterDashes
 			} else {
-				o.Task.Command = after
+				o.Task.Command = afterDashes
 			}
-			o.schedule.Name, o.schedule.Spec, o.File = args[0], args[1], strings.Join(args[2:], "")
 			o.addr, o.json = c.String("addr"), c.Bool("json")
 			if err := o.validate(); err != nil {
 				return err
@@ -184,7 +203,7 @@ func (a *actions) runCronAdd(ctx context.Context, o *cronOptions) error {
 	}
 	o.schedule.Task = o.Task
 	bar := work.ShowSending(a.io, conn)
-	i, err := conn.Schedule(ctx, o.schedule)
+	schedule, err := conn.Schedule(ctx, o.schedule)
 	bar.End()
 	if errors.Is(err, tasks.ErrConflict) && !o.schedule.Replace {
 		return fmt.Errorf("%w (see --replace)", err)
@@ -192,16 +211,16 @@ func (a *actions) runCronAdd(ctx context.Context, o *cronOptions) error {
 	if err != nil {
 		return err
 	}
-	defer a.warnTokenExpires(i)
+	defer a.warnTokenExpires(schedule)
 	if o.json {
-		return a.io.PrintJSON(view.Schedule(i))
+		return a.io.PrintJSON(view.Schedule(schedule))
 	}
-	a.io.Message("schedule %s: next at %s", i.Name, nextText(i))
+	a.io.Message("schedule %s: next at %s", schedule.Name, nextText(schedule))
 	a.farm.WarnLocalFarmStops(conn)
 	return nil
 }
 
-func (a *actions) cronLsCommand() *cli.Command {
+func (a *actions) cronListCommand() *cli.Command {
 	return &cli.Command{
 		Name: "list", Aliases: []string{"ls"}, Usage: "list schedules", UsageText: "farm cron list [flags]", Flags: cmdline.ClientFlags(),
 		Action: a.farm.Action(0, 0, func(ctx context.Context, conn *connect.Connection, c *cli.Context, _ []string) error {
@@ -209,22 +228,23 @@ func (a *actions) cronLsCommand() *cli.Command {
 			if err != nil {
 				return err
 			}
-			t := a.io.Table("NAME", "SPEC", "ZONE", "NEXT", "LAST", "SUBMITTED", "PROBLEM").KeepReadable("PROBLEM", "ZONE", "SUBMITTED", "LAST")
-			for _, i := range list {
+			table := a.io.Table("NAME", "SPEC", "ZONE", "NEXT", "LAST", "SUBMITTED", "PROBLEM").KeepReadable("PROBLEM", "ZONE", "SUBMITTED", "LAST")
+			for _, schedule := range list {
 				if c.Bool("json") {
-					if err := a.io.PrintJSON(view.Schedule(i)); err != nil {
+					if err := a.io.PrintJSON(view.Schedule(schedule)); err != nil {
 						return err
 					}
 					continue
 				}
-				next := nextText(i)
-				if i.Paused {
+				next := nextText(schedule)
+				if schedule.Paused {
 					next = "paused"
 				}
-				t.Row(i.Name, i.Spec, i.Zone, next, a.io.TimeText(i.Last), i.Submitted, i.Problem)
+				table.Row(schedule.Name, schedule.Spec, schedule.Zone, next, a.io.TimeText(schedule.Last), schedule.Submitted, schedule.Problem)
 			}
+			// Scripts get the heading of an empty table too.
 			if !c.Bool("json") && (len(list) > 0 || !a.io.OutTerm) {
-				t.Print()
+				table.Print()
 			}
 			return nil
 		}),
@@ -235,92 +255,77 @@ func (a *actions) cronShowCommand() *cli.Command {
 	return &cli.Command{
 		Name: "show", Usage: "show a schedule", UsageText: "farm cron show [flags] NAME", Flags: cmdline.ClientFlags(),
 		Action: a.farm.Action(1, 1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
-			i, err := conn.GetSchedule(ctx, args[0])
+			schedule, err := conn.GetSchedule(ctx, args[0])
 			if err != nil {
 				return err
 			}
-			return a.io.PrintObject(c.Bool("json"), view.Schedule(i), func() { a.showSchedule(i) })
+			return a.io.PrintObject(c.Bool("json"), view.Schedule(schedule), func() { a.showSchedule(schedule) })
 		}),
 	}
 }
 
 // nextText returns the next time of a schedule in its time zone, or "" if there is none.
-func nextText(i *tasks.ScheduleInfo) string {
-	if i.Next.IsZero() {
+func nextText(schedule *tasks.ScheduleInfo) string {
+	if schedule.Next.IsZero() {
 		return ""
 	}
-	loc, err := cron.Zone(i.Zone)
+	loc, err := cron.Zone(schedule.Zone)
 	if err != nil { // this machine does not know the zone
 		loc = time.UTC
 	}
-	return i.Next.In(loc).Format(time.RFC3339)
+	return schedule.Next.In(loc).Format(time.RFC3339)
 }
 
-func (a *actions) showSchedule(i *tasks.ScheduleInfo) {
+func (a *actions) showSchedule(schedule *tasks.ScheduleInfo) {
+	const nameWidth = 10
 	line := func(name, text string) {
 		if text != "" {
-			a.io.PrintField(10, name, text)
+			a.io.PrintField(nameWidth, name, text)
 		}
 	}
-	line("name", i.Name)
-	line("spec", i.Spec)
-	line("zone", i.Zone)
-	line("catch-up", string(i.CatchUp))
-	if i.Paused {
+	line("name", schedule.Name)
+	line("spec", schedule.Spec)
+	line("zone", schedule.Zone)
+	line("catch-up", string(schedule.CatchUp))
+	if schedule.Paused {
 		line("paused", "yes")
 	}
-	line("created", view.Time(i.Created))
-	line("next", nextText(i))
-	line("last", view.Time(i.Last))
-	line("last task", i.LastTask)
-	if i.Submitted > 0 {
-		line("submitted", fmt.Sprint(i.Submitted))
+	line("created", view.Time(schedule.Created))
+	line("next", nextText(schedule))
+	line("last", view.Time(schedule.Last))
+	line("last task", schedule.LastTask)
+	if schedule.Submitted > 0 {
+		line("submitted", fmt.Sprint(schedule.Submitted))
 	}
-	if i.Skipped > 0 {
-		line("skipped", fmt.Sprint(i.Skipped))
+	if schedule.Skipped > 0 {
+		line("skipped", fmt.Sprint(schedule.Skipped))
 	}
-	line("last skip", i.LastSkip)
-	line("by", i.By)
-	line("expires", view.Time(i.TokenExpires))
-	line("problem", i.Problem)
-	a.showTemplate(i, line)
+	line("last skip", schedule.LastSkip)
+	line("by", schedule.By)
+	line("expires", view.Time(schedule.TokenExpires))
+	line("problem", schedule.Problem)
+	a.showScheduledTask(schedule, line)
 }
 
-// showTemplate shows the task that a schedule submits.
-func (a *actions) showTemplate(i *tasks.ScheduleInfo, line func(name, text string)) {
-	t := &i.Task
-	line("namespace", t.Namespace)
-	line("engine", namespace.EngineText(t.Engine))
-	line("handler", t.Handler)
-	view.ScheduledProcess(i).Lines(line)
-	line("uses", strings.Join(t.Grants, ", "))
-	for _, arg := range kinds.FormatLabels(t.Args) {
+// showScheduledTask shows the task that a schedule submits.
+func (a *actions) showScheduledTask(schedule *tasks.ScheduleInfo, line func(name, text string)) {
+	task := &schedule.Task
+	line("namespace", task.Namespace)
+	line("engine", namespace.EngineText(task.Engine))
+	line("handler", task.Handler)
+	view.ScheduledProcess(schedule).Lines(line)
+	line("uses", strings.Join(task.Grants, ", "))
+	for _, arg := range kinds.FormatLabels(task.Args) {
 		line("arg", arg)
 	}
-	for _, name := range slices.Sorted(maps.Keys(t.Files)) {
+	for _, name := range slices.Sorted(maps.Keys(task.Files)) {
 		line("file", name)
 	}
-	for _, l := range taskopts.Of(t).Lines() {
+	for _, l := range taskopts.Of(task).Lines() {
 		line(l.Name, l.Text)
 	}
-	if t.Source != "" {
-		console.Prefixed(a.io.Out, "source     ", present.Visible(t.Source))
-	}
-}
-
-// cronVerb returns the command of a verb that changes schedules by their names.
-func (a *actions) cronVerb(name, about, description string, do func(context.Context, *connect.Connection, string) (any, error)) *cli.Command {
-	return &cli.Command{
-		Name: name, Usage: about, UsageText: fmt.Sprintf("farm cron %s [flags] NAME...", name), Description: description, Flags: cmdline.ClientFlags(),
-		Action: a.farm.Action(1, -1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
-			return cmdline.ForEach(ctx, a.io, args, func(ctx context.Context, name string) (func() error, error) {
-				v, err := do(ctx, conn, name)
-				if err != nil || v == nil || !c.Bool("json") {
-					return nil, err
-				}
-				return func() error { return a.io.PrintJSON(v) }, nil
-			})
-		}),
+	if task.Source != "" {
+		console.Prefixed(a.io.Out, "source     ", present.Visible(task.Source))
 	}
 }
 
@@ -329,11 +334,11 @@ func (a *actions) cronRunCommand() *cli.Command {
 		Name: "run-now", Usage: "submit the task of a schedule now", UsageText: "farm cron run-now [flags] NAME", Flags: cmdline.ClientFlags(),
 		Description: "Print the ID of the task, and do not wait for it. The times of the schedule stay unchanged.",
 		Action: a.farm.Action(1, 1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
-			i, err := conn.RunSchedule(ctx, args[0])
+			task, err := conn.RunSchedule(ctx, args[0])
 			if err != nil {
 				return err
 			}
-			return a.io.PrintObject(c.Bool("json"), view.Task(i), func() { fmt.Fprintln(a.io.Out, i.ID) })
+			return a.io.PrintObject(c.Bool("json"), view.Task(task), func() { fmt.Fprintln(a.io.Out, task.ID) })
 		}),
 	}
 }

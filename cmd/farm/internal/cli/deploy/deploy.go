@@ -21,7 +21,8 @@ import (
 	"farm/tasks"
 )
 
-// explainAfter is the time after which the command tells why the program has not started.
+// explainAfter is the time after which "farm deploy" tells why the first run of the program, in
+// which the program describes itself, has not started.
 const explainAfter = 2 * time.Second
 
 type actions struct {
@@ -71,21 +72,19 @@ func (a *actions) deployCommand() *cli.Command {
 
 // flags returns the flags that fill o.
 func (o *options) flags() []cli.Flag {
-	d := &o.deployment
+	deployment := &o.deployment
 	flags := []cli.Flag{
-		&cli.GenericFlag{Name: "ns", Usage: "deploy for the namespaces that match `PATTERN`, in which * stands for any text. PATTERN=TYPE serves only that struct; may be repeated",
-			Value: cmdline.Setter(func(text string) error {
-				o.patterns = append(o.patterns, text)
-				return nil
-			})},
-		&cli.IntFlag{Name: "slots", Usage: "let each worker run up to `N` calls of these patterns beside its ordinary slots, for methods that wait for other servers", Destination: &d.Slots},
-		acceptFlag(&d.Accept),
-		forceFlag(&d.Force),
+		cmdline.RepeatedFlag("ns", "deploy for the namespaces that match `PATTERN`, in which * stands for any text. PATTERN=TYPE serves only that struct; may be repeated", &o.patterns),
+		&cli.IntFlag{Name: "slots", Usage: "let each worker run up to `N` calls of these patterns beside its ordinary slots, for methods that wait for other servers", Destination: &deployment.Slots},
+		acceptFlag(&deployment.Accept),
+		forceFlag(&deployment.Force),
 		work.FileFlag(&o.files),
-		work.ArgFlag(&d.Args),
-		work.UseFlag(&d.Grants),
+		work.ArgFlag(&deployment.Args),
+		work.UseFlag(&deployment.Grants),
 	}
-	flags = append(append(flags, work.BuildFlags(&o.build)...), cmdline.OptionFlags(d)...)
+	flags = append(flags, work.BuildFlags(&o.build)...)
+	flags = append(flags, cmdline.OptionFlags(deployment)...)
+	// The shared flags speak of cells and commands, but a deployment has only calls.
 	cmdline.Reword(flags, "file", "A cell reads it with farm.ReadFile(\"NAME\"). A program or command finds it", "Each call finds it")
 	cmdline.Reword(flags, "use", "a program or command", "each call")
 	cmdline.Reword(flags, "memory", "a cell", "a call")
@@ -93,11 +92,7 @@ func (o *options) flags() []cli.Flag {
 }
 
 func acceptFlag(to *[]string) cli.Flag {
-	return &cli.GenericFlag{Name: "accept", Usage: "switch despite the one refusal that shows this `NAME`. The name accepts no other change, so it can stay in a script; may be repeated",
-		Value: cmdline.Setter(func(name string) error {
-			*to = append(*to, name)
-			return nil
-		})}
+	return cmdline.RepeatedFlag("accept", "switch despite the one refusal that shows this `NAME`. The name accepts no other change, so it can stay in a script; may be repeated", to)
 }
 
 func forceFlag(to *bool) cli.Flag {
@@ -124,13 +119,14 @@ func (o *options) validate() error {
 	return cmdline.CheckOptions("deploy", &o.deployment)
 }
 
+// runDeploy builds the program, sends it to the farm, and switches the patterns to it.
 func (a *actions) runDeploy(ctx context.Context, o *options) (err error) {
-	d := &o.deployment
-	d.Pattern, d.Together = o.patterns[0], o.patterns[1:]
-	if d.Shared, err = work.SharedFiles(o.files); err != nil {
+	deployment := &o.deployment
+	deployment.Pattern, deployment.Together = o.patterns[0], o.patterns[1:]
+	if deployment.Shared, err = work.SharedFiles(o.files); err != nil {
 		return err
 	}
-	work.TellOmitted(a.io, d.Shared)
+	work.TellOmitted(a.io, deployment.Shared)
 	folder, err := work.LoadMethods(ctx, a.io, o.folder, o.build)
 	if err != nil {
 		return err
@@ -143,60 +139,61 @@ func (a *actions) runDeploy(ctx context.Context, o *options) (err error) {
 	if err := work.CheckLocalFarm(ctx, conn, kinds.Program); err != nil {
 		return err
 	}
-	if d.Program, err = folder.Build(ctx, a.io, conn); err != nil {
+	if deployment.Program, err = folder.Build(ctx, a.io, conn); err != nil {
 		return err
 	}
-	work.WarnOfWorkers(ctx, a.io, conn, work.Needs{Of: "deployment", Kind: kinds.Program, Program: d.Program, Labels: d.Labels, Grants: d.Grants})
+	work.WarnOfWorkers(ctx, a.io, conn, work.Needs{Of: "deployment", Kind: kinds.Program, Program: deployment.Program, Labels: deployment.Labels, Grants: deployment.Grants})
 	bar := work.ShowSending(a.io, conn)
+	// Deploy runs the program once in a task, and calls the watcher with the ID of that task.
 	watcher := func(task string) func() { return a.explainWaiting(ctx, conn, task) }
-	info, err := conn.Deploy(deploycheck.WithWatcher(ctx, watcher), *d)
+	info, err := conn.Deploy(deploycheck.WithWatcher(ctx, watcher), *deployment)
 	bar.End()
 	if err != nil {
 		return err
 	}
-	return a.reportSwitch(info, d.Force, o.json)
+	return a.reportSwitch(info, deployment.Force, o.json)
 }
 
 // explainWaiting tells why the first run of the program has not started after explainAfter. The
 // caller must call stop.
 func (a *actions) explainWaiting(ctx context.Context, conn *connect.Connection, task string) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	var told sync.WaitGroup
-	told.Go(func() {
+	var wg sync.WaitGroup
+	wg.Go(func() {
 		select {
 		case <-time.After(explainAfter):
 		case <-ctx.Done():
 			return
 		}
-		if i, err := conn.Get(ctx, task); err == nil && i.State == tasks.Queued && i.Waiting != "" {
-			a.io.Message("the program must run once before the switch, and waits for: %s", i.Waiting)
+		if info, err := conn.Get(ctx, task); err == nil && info.State == tasks.Queued && info.Waiting != "" {
+			a.io.Message("the program must run once before the switch, and waits for: %s", info.Waiting)
 		}
 	})
 	return func() {
 		cancel()
-		told.Wait()
+		wg.Wait()
 	}
 }
 
 // reportSwitch prints the result of a deployment or a rollback.
-func (a *actions) reportSwitch(i *tasks.DeploymentInfo, isForced, asJSON bool) error {
-	for _, text := range i.Warnings {
+func (a *actions) reportSwitch(info *tasks.DeploymentInfo, isForced, asJSON bool) error {
+	for _, text := range info.Warnings {
 		a.io.Message("warning: %s", text)
 	}
 	flag := "--accept"
 	if isForced {
 		flag = "--force"
 	}
-	for _, text := range i.Overridden {
+	for _, text := range info.Overridden {
 		a.io.Message("%s has overridden: %s", flag, text)
 	}
-	return a.io.PrintObject(asJSON, view.Deployment(i), func() {
-		if i.Unchanged {
-			a.io.Message("nothing has changed: %s has this program and these settings already", i.Pattern)
+	return a.io.PrintObject(asJSON, view.Deployment(info), func() {
+		if info.Unchanged {
+			a.io.Message("nothing has changed: %s has this program and these settings already", info.Pattern)
 		}
-		fmt.Fprintf(a.io.Out, "%s runs version %s\n", i.Pattern, view.VersionText(i))
-		for _, pattern := range i.Together {
-			fmt.Fprintf(a.io.Out, "%s runs version %d\n", pattern, i.Version)
+		fmt.Fprintf(a.io.Out, "%s runs version %s\n", info.Pattern, view.VersionText(info))
+		for _, pattern := range info.Together {
+			fmt.Fprintf(a.io.Out, "%s runs version %d\n", pattern, info.Version)
 		}
 	})
 }

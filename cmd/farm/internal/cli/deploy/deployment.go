@@ -35,18 +35,18 @@ func (a *actions) listCommand() *cli.Command {
 
 func (a *actions) printList(list []*tasks.DeploymentInfo, asJSON bool) error {
 	if asJSON {
-		for _, i := range list {
-			if err := a.io.PrintJSON(view.Deployment(i)); err != nil {
+		for _, info := range list {
+			if err := a.io.PrintJSON(view.Deployment(info)); err != nil {
 				return err
 			}
 		}
 		return nil
 	}
 	t := a.io.Table("PATTERN", "VERSION", "DEPLOYED", "METHODS", "SOURCE")
-	for _, i := range list {
-		t.Row(i.Pattern, i.Version, a.io.TimeText(i.Created), len(i.Methods), i.Source)
+	for _, info := range list {
+		t.Row(info.Pattern, info.Version, a.io.TimeText(info.Created), len(info.Methods), info.Source)
 	}
-	if len(list) > 0 || !a.io.OutTerm {
+	if len(list) > 0 || !a.io.OutTerm { // scripts get the heading of an empty table too
 		t.Print()
 	}
 	return nil
@@ -56,43 +56,44 @@ func (a *actions) showCommand() *cli.Command {
 	return &cli.Command{
 		Name: "show", Usage: "show a deployment and its earlier versions", UsageText: "farm deployment show [flags] PATTERN", Flags: cmdline.ClientFlags(),
 		Action: a.farm.Action(1, 1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
-			i, err := conn.Deployment(ctx, args[0])
+			info, err := conn.Deployment(ctx, args[0])
 			if err != nil {
 				return err
 			}
-			return a.io.PrintObject(c.Bool("json"), view.Deployment(i), func() { a.show(i) })
+			return a.io.PrintObject(c.Bool("json"), view.Deployment(info), func() { a.show(info) })
 		}),
 	}
 }
 
-func (a *actions) show(i *tasks.DeploymentInfo) {
+func (a *actions) show(info *tasks.DeploymentInfo) {
+	const nameWidth = 10
 	line := func(name, text string) {
 		if text != "" {
-			a.io.PrintField(10, name, text)
+			a.io.PrintField(nameWidth, name, text)
 		}
 	}
-	line("pattern", i.Pattern)
-	line("type", i.Type)
-	line("together", strings.Join(i.Together, ", "))
-	line("version", view.VersionText(i))
-	line("deployed", view.Time(i.Created))
-	line("by", i.By)
-	line("source", i.Source)
-	line("commit", i.Commit)
-	view.DeploymentSettings(i, line)
-	for _, name := range i.Methods {
+	line("pattern", info.Pattern)
+	line("type", info.Type)
+	line("together", strings.Join(info.Together, ", "))
+	line("version", view.VersionText(info))
+	line("deployed", view.Time(info.Created))
+	line("by", info.By)
+	line("source", info.Source)
+	line("commit", info.Commit)
+	view.DeploymentSettings(info, line)
+	for _, name := range info.Methods {
 		line("method", name)
 	}
 	// A second list, because scripts expect only a name in each line "method".
-	for _, name := range i.Methods {
-		if s, isKnown := i.Signatures[name]; isKnown {
+	for _, name := range info.Methods {
+		if s, isKnown := info.Signatures[name]; isKnown {
 			line("signature", name+s.Text)
 		}
 	}
-	for _, name := range view.Reads(i) {
+	for _, name := range view.Reads(info) {
 		line("read", name)
 	}
-	for _, earlier := range i.Earlier {
+	for _, earlier := range info.Earlier {
 		parts := []string{"version " + view.VersionText(earlier), view.Time(earlier.Created), earlier.Source}
 		if earlier.By != "" {
 			parts = append(parts, "by "+earlier.By)
@@ -119,11 +120,11 @@ func (a *actions) rollbackCommand() *cli.Command {
 			if c.IsSet("to") && c.Int("to") < 1 {
 				return usage.Errorf(`deployment rollback: --to must name a version from "farm deployment show"`)
 			}
-			i, err := conn.RollbackDeployment(ctx, args[0], uint64(c.Int("to")), force, accept...)
+			info, err := conn.RollbackDeployment(ctx, args[0], uint64(c.Int("to")), force, accept...)
 			if err != nil {
 				return err
 			}
-			return a.reportSwitch(i, force, c.Bool("json"))
+			return a.reportSwitch(info, force, c.Bool("json"))
 		}),
 	}
 }

@@ -28,7 +28,7 @@ const pageReadTimeout = 30 * time.Second
 
 func (a *actions) dashboardCommand() *cli.Command {
 	var port int
-	var remote string
+	var nodeURL string
 	return &cli.Command{
 		Name: "dashboard", Usage: "show the farm in a browser", UsageText: "farm dashboard [--port N | --url URL] [flags]",
 		Description: "Serve the dashboard on this machine until Ctrl-C, and print a link to it. The link signs one browser in, with " +
@@ -36,19 +36,19 @@ func (a *actions) dashboardCommand() *cli.Command {
 			"With --url, send your token to the dashboard that a node serves at this address, print a link to it, and end.",
 		Flags: cmdline.AddrFlags(
 			&cli.IntFlag{Name: "port", Usage: "listen at port `N` of 127.0.0.1 (default: a free one)", Destination: &port},
-			&cli.StringFlag{Name: "url", Usage: "only print a link to the dashboard of a node at `URL`", Destination: &remote}),
+			&cli.StringFlag{Name: "url", Usage: "only print a link to the dashboard of a node at `URL`", Destination: &nodeURL}),
 		Action: cmdline.Action(0, 0, func(c *cli.Context, _ []string) error {
 			if port < 0 || port > math.MaxUint16 {
 				return usage.Errorf("dashboard: --port must be between 0 and %d", math.MaxUint16)
 			}
-			if port != 0 && remote != "" {
+			if port != 0 && nodeURL != "" {
 				return usage.Errorf("dashboard: use either --port or --url")
 			}
 			if err := a.io.MakeOutPrivate(); err != nil { // the link has the rights of the token
 				return err
 			}
-			if remote != "" {
-				return a.printRemoteLink(c.Context, c.String("addr"), remote)
+			if nodeURL != "" {
+				return a.printRemoteLink(c.Context, c.String("addr"), nodeURL)
 			}
 			a.farm.OnlyReads = true
 			return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
@@ -61,8 +61,9 @@ func (a *actions) dashboardCommand() *cli.Command {
 	}
 }
 
-// serveDashboard serves the pages on loopback until ctx ends. It passes the link to ready.
-func serveDashboard(ctx context.Context, c *tasks.Client, port int, ready func(link string)) error {
+// serveDashboard serves the pages on loopback until ctx ends. Port 0 selects a free port. It
+// calls ready with the link.
+func serveDashboard(ctx context.Context, client *tasks.Client, port int, ready func(link string)) error {
 	listener, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port)))
 	if err != nil {
 		return fmt.Errorf("dashboard: %w", err)
@@ -72,8 +73,9 @@ func serveDashboard(ctx context.Context, c *tasks.Client, port int, ready func(l
 	defer cancel()
 	// Browsers send a cookie to all ports of a host, but only for its path. A random path keeps the
 	// cookie from the servers of other users of this machine.
-	pages := dashboard.New(ctx, dashboard.Setup{URL: &url.URL{Scheme: "http", Host: listener.Addr().String(), Path: strings.ToLower(rand.Text()[:12])}})
-	link, err := pages.Link(ctx, c)
+	secretPath := strings.ToLower(rand.Text()[:12])
+	pages := dashboard.New(ctx, dashboard.Setup{URL: &url.URL{Scheme: "http", Host: listener.Addr().String(), Path: secretPath}})
+	link, err := pages.Link(ctx, client)
 	if err != nil {
 		return fmt.Errorf("dashboard: %w", err)
 	}
@@ -87,7 +89,7 @@ func serveDashboard(ctx context.Context, c *tasks.Client, port int, ready func(l
 }
 
 // printRemoteLink prints a link to the dashboard of a node. addr only selects the token.
-func (a *actions) printRemoteLink(ctx context.Context, addr, remote string) error {
+func (a *actions) printRemoteLink(ctx context.Context, addr, nodeURL string) error {
 	token, err := connect.TokenFor(ctx, addr)
 	if err != nil {
 		return err
@@ -95,7 +97,7 @@ func (a *actions) printRemoteLink(ctx context.Context, addr, remote string) erro
 	if token == nil {
 		return usage.Errorf(`dashboard: --url needs a token: run "farm login" or set %s. For an open farm, omit --url`, credential.TokenVariable)
 	}
-	link, err := dashboard.RequestLink(ctx, remote, token.Text())
+	link, err := dashboard.RequestLink(ctx, nodeURL, token.Text())
 	if err != nil {
 		return fmt.Errorf("dashboard: %w", err)
 	}

@@ -36,6 +36,7 @@ func Commands(streams *console.Streams, farm *connect.Connector) []*cli.Command 
 	return []*cli.Command{a.devCommand(), a.dashboardCommand()}
 }
 
+// devOptions are the flags of "farm dev".
 type devOptions struct {
 	nodes, slots  int
 	dir, logStore string
@@ -76,110 +77,127 @@ func (a *actions) devCommand() *cli.Command {
 			&cli.StringFlag{Name: "work-dir", Usage: "keep the cache and the private folders of programs and commands below `FOLDER` (default: /var/tmp)", Destination: &o.workDir},
 		}, cmdline.OfferFlags(&o.offer)...),
 		Action: cmdline.Action(0, 0, func(c *cli.Context, _ []string) error {
-			if o.nodes < 0 || o.slots < 0 {
-				return usage.Errorf("dev: -n and --slots cannot be negative")
-			}
-			if c.IsSet("kill-every") {
-				if err := checkKills(o.killEvery, o.nodes); err != nil {
-					return err
-				}
-			}
-			if o.noWork && slices.ContainsFunc([]string{"slots", "cpus", "memory", "resource", "grant", "pass-env"}, c.IsSet) {
-				return usage.Errorf(`dev: with --no-work the nodes run nothing: give --slots, --cpus, --memory, --resource, --grant and --pass-env to "farm worker"`)
-			}
-			if err := o.offer.Check(); err != nil {
-				return usage.Errorf("dev: %v", err)
-			}
-			if err := (worker.Allowance{PassEnv: o.passEnv}).Check(!o.open); err != nil {
-				return usage.Errorf("dev: %v", err)
+			if err := o.validate(c); err != nil {
+				return err
 			}
 			return a.runDev(c.Context, &o)
 		}),
 	}
 }
 
+// validate checks the options before any node starts.
+func (o *devOptions) validate(c *cli.Context) error {
+	if o.nodes < 0 || o.slots < 0 {
+		return usage.Errorf("dev: -n and --slots cannot be negative")
+	}
+	if c.IsSet("kill-every") {
+		if err := checkKillEvery(o.killEvery, o.nodes); err != nil {
+			return err
+		}
+	}
+	if o.noWork && slices.ContainsFunc([]string{"slots", "cpus", "memory", "resource", "grant", "pass-env"}, c.IsSet) {
+		return usage.Errorf(`dev: with --no-work the nodes run nothing: give --slots, --cpus, --memory, --resource, --grant and --pass-env to "farm worker"`)
+	}
+	if err := o.offer.Check(); err != nil {
+		return usage.Errorf("dev: %v", err)
+	}
+	secured := !o.open
+	if err := (worker.Allowance{PassEnv: o.passEnv}).Check(secured); err != nil {
+		return usage.Errorf("dev: %v", err)
+	}
+	return nil
+}
+
 // restartPause is the wait before a node that has ended starts again. It prevents a fast
 // loop when the node fails at each start.
 const restartPause = time.Second
 
-// exit is the unexpected end of a node.
-type exit struct {
+// nodeExit is the unexpected end of a node.
+type nodeExit struct {
 	node int
 	err  error
 }
 
+// runDev starts the local farm, serves it until ctx ends, and stops it.
 func (a *actions) runDev(ctx context.Context, o *devOptions) error {
-	exits := make(chan exit, 64)
-	opt := localfarm.ClusterOptions{Dir: o.dir, Nodes: o.nodes, AnyPorts: true, Open: o.open, NoSandbox: o.noSandbox, Grants: o.grants, WorkDir: o.workDir, NodeArgs: connect.OfferOnce(o.offer), OnExit: func(i int, err error) {
+	exits := make(chan nodeExit, 64)
+	clusterOptions := localfarm.ClusterOptions{
+		Dir: o.dir, Nodes: o.nodes, AnyPorts: true, Open: o.open, NoSandbox: o.noSandbox,
+		Grants: o.grants, WorkDir: o.workDir, NodeArgs: connect.OfferOnce(o.offer),
+	}
+	clusterOptions.OnExit = func(node int, err error) {
 		select {
-		case exits <- exit{i, err}:
+		case exits <- nodeExit{node: node, err: err}:
 		case <-ctx.Done():
 		}
-	}}
+	}
 	switch {
 	case o.noWork:
-		opt.Args, opt.NodeArgs = append(opt.Args, "--no-work"), nil
+		clusterOptions.Args = append(clusterOptions.Args, "--no-work")
+		clusterOptions.NodeArgs = nil // the nodes offer no resources
 	case o.slots > 0:
-		opt.Args = append(opt.Args, "--slots", strconv.Itoa(o.slots))
+		clusterOptions.Args = append(clusterOptions.Args, "--slots", strconv.Itoa(o.slots))
 	default:
-		opt.NodeSlots = connect.ShareCPUs(o.offer)
+		clusterOptions.NodeSlots = connect.ShareCPUs(o.offer)
 	}
 	for _, name := range o.passEnv {
-		opt.Args = append(opt.Args, "--pass-env", name)
+		clusterOptions.Args = append(clusterOptions.Args, "--pass-env", name)
 	}
 	if o.logStore != "" {
-		opt.Args = append(opt.Args, "--log-store", o.logStore)
+		clusterOptions.Args = append(clusterOptions.Args, "--log-store", o.logStore)
 	} else {
 		args, err := connect.LogStoreArgs(a.io, o.dir)
 		if err != nil {
 			return err
 		}
-		opt.Args = append(opt.Args, args...)
+		clusterOptions.Args = append(clusterOptions.Args, args...)
 	}
-	c, err := localfarm.Start(ctx, opt)
+	cluster, err := localfarm.Start(ctx, clusterOptions)
 	if err != nil {
 		return err
 	}
-	err = a.serveDev(ctx, c, o, exits)
+	err = a.serveDev(ctx, cluster, o, exits)
 	if ctx.Err() != nil {
-		return c.Stop() // Ctrl-C is the normal end of "farm dev", so it returns no error
+		return cluster.Stop() // Ctrl-C is the normal end of "farm dev", so it returns no error
 	}
-	return errors.Join(err, c.Stop())
+	return errors.Join(err, cluster.Stop())
 }
 
 // serveDev announces a started farm, and looks after its nodes until ctx ends.
-func (a *actions) serveDev(ctx context.Context, c *localfarm.Cluster, o *devOptions, exits <-chan exit) (err error) {
+func (a *actions) serveDev(ctx context.Context, cluster *localfarm.Cluster, o *devOptions, exits <-chan nodeExit) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	httpAddrs := strings.Join(c.HTTPAddrs(), ",")
+	httpAddrs := strings.Join(cluster.HTTPAddrs(), ",")
 	if o.killEvery > 0 {
-		if err := checkKills(o.killEvery, len(c.Nodes())); err != nil {
+		if err := checkKillEvery(o.killEvery, len(cluster.Nodes())); err != nil {
 			return err
 		}
-		if httpAddrs, err = serveSteadyAPI(ctx, c); err != nil {
+		if httpAddrs, err = serveFailoverAPI(ctx, cluster); err != nil {
 			return err
 		}
 	}
-	connect.TellOfSystem(a.io, c)
-	fmt.Fprintf(a.io.Out, "farm of %d nodes is ready at %s (data in %s, Ctrl-C stops it)\n", len(c.Nodes()), strings.Join(c.Addrs(), ","), o.dir)
-	// This is no URL, because scripts take the first URL for the link to the dashboard.
+	connect.TellOfSystem(a.io, cluster)
+	fmt.Fprintf(a.io.Out, "farm of %d nodes is ready at %s (data in %s, Ctrl-C stops it)\n", len(cluster.Nodes()), strings.Join(cluster.Addrs(), ","), o.dir)
+	// The message has no "http://", because scripts take the first URL for the link to the
+	// dashboard.
 	a.io.Message("the HTTP API is at %s, below /v1", httpAddrs)
-	defer a.startDevDashboard(ctx, c)()
-	if err := a.continueHeld(ctx, c); err != nil && ctx.Err() == nil {
+	stopDashboard := a.startDevDashboard(ctx, cluster)
+	defer stopDashboard()
+	if err := a.continueHeld(ctx, cluster); err != nil && ctx.Err() == nil {
 		a.io.Message("the jobs of earlier commands may still wait: %v", err)
 	}
 	group, ctx := errgroup.WithContext(ctx)
-	group.Go(func() error { return a.restartNodes(ctx, c, exits) })
+	group.Go(func() error { return a.restartNodes(ctx, cluster, exits) })
 	if o.killEvery > 0 {
-		a.io.Message("killing a node every %v; the HTTP ports of the nodes (%s) die with them", o.killEvery, strings.Join(c.HTTPAddrs(), ","))
-		group.Go(func() error { return a.killNodes(ctx, c, o.killEvery) })
+		a.io.Message("killing a node every %v; the HTTP ports of the nodes (%s) die with them", o.killEvery, strings.Join(cluster.HTTPAddrs(), ","))
+		group.Go(func() error { return a.killNodes(ctx, cluster, o.killEvery) })
 	}
 	return group.Wait()
 }
 
 // restartNodes restarts each node that ends unexpectedly, until ctx ends, a restart fails or the
 // scheduler panics.
-func (a *actions) restartNodes(ctx context.Context, c *localfarm.Cluster, exits <-chan exit) error {
+func (a *actions) restartNodes(ctx context.Context, cluster *localfarm.Cluster, exits <-chan nodeExit) error {
 	for {
 		select {
 		case <-ctx.Done():
@@ -193,7 +211,7 @@ func (a *actions) restartNodes(ctx context.Context, c *localfarm.Cluster, exits 
 				return err
 			}
 			a.io.Message("restarting the node")
-			if err := c.Restart(ctx, e.node); err != nil {
+			if err := cluster.Restart(ctx, e.node); err != nil {
 				return err
 			}
 		}
@@ -202,10 +220,10 @@ func (a *actions) restartNodes(ctx context.Context, c *localfarm.Cluster, exits 
 
 // continueHeld resumes the jobs with --here that a temporary farm of an earlier command has held
 // (paused).
-func (a *actions) continueHeld(ctx context.Context, c *localfarm.Cluster) error {
+func (a *actions) continueHeld(ctx context.Context, cluster *localfarm.Cluster) error {
 	ctx, cancel := context.WithTimeout(ctx, localfarm.StartTimeout)
 	defer cancel()
-	client, err := c.Dial(ctx)
+	client, err := cluster.Dial(ctx)
 	if err != nil {
 		return err
 	}
@@ -215,7 +233,7 @@ func (a *actions) continueHeld(ctx context.Context, c *localfarm.Cluster) error 
 
 // startDevDashboard serves the dashboard of a local farm until stop. The link goes to standard
 // error, because scripts read the addresses from standard output.
-func (a *actions) startDevDashboard(ctx context.Context, c *localfarm.Cluster) (stop func()) {
+func (a *actions) startDevDashboard(ctx context.Context, cluster *localfarm.Cluster) (stop func()) {
 	if err := atomicfile.MakePrivate(a.io.Err); err != nil { // the link has all rights
 		a.io.Message(`%v; "farm dashboard" prints a link to the dashboard`, err)
 		return func() {}
@@ -224,7 +242,7 @@ func (a *actions) startDevDashboard(ctx context.Context, c *localfarm.Cluster) (
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		client, err := c.Dial(ctx)
+		client, err := cluster.Dial(ctx)
 		if err == nil {
 			defer client.Close()
 			err = serveDashboard(ctx, client, 0, func(link string) { a.io.Message("dashboard (the link works once): %s", link) })

@@ -21,9 +21,9 @@ const (
 	minKillNodes = 3
 )
 
-// checkKills checks the value of --kill-every for a number of nodes, which is 0 while it is
+// checkKillEvery checks the value of --kill-every for a number of nodes, which is 0 while it is
 // unknown.
-func checkKills(every time.Duration, nodes int) error {
+func checkKillEvery(every time.Duration, nodes int) error {
 	if every < minKillEvery || every > maxKillEvery {
 		return usage.Errorf("dev: --kill-every must be between 1s and 1h")
 	}
@@ -34,20 +34,20 @@ func checkKills(every time.Duration, nodes int) error {
 }
 
 // killNodes kills and restarts nodes until ctx ends.
-func (a *actions) killNodes(ctx context.Context, c *localfarm.Cluster, every time.Duration) error {
-	return c.Chaos(ctx, localfarm.ChaosOptions{Every: every, Logf: func(format string, args ...any) {
+func (a *actions) killNodes(ctx context.Context, cluster *localfarm.Cluster, every time.Duration) error {
+	return cluster.Chaos(ctx, localfarm.ChaosOptions{Every: every, Logf: func(format string, args ...any) {
 		a.io.Message("%s %s", time.Now().Format(time.TimeOnly), fmt.Sprintf(format, args...))
 	}})
 }
 
-// serveSteadyAPI serves the HTTP API from this process until ctx ends, and returns its address.
+// serveFailoverAPI serves the HTTP API from this process until ctx ends, and returns its address.
 //
 // The HTTP port of a killed node dies with the node, and a script usually knows only one URL. This
 // server is a client of all nodes, so it continues each request at a surviving node. Like a node,
 // it uses only the token of the request. It prefers the port just below the first node's, so that
 // the URL is the same at each start: 7500 beside 7501.
-func serveSteadyAPI(ctx context.Context, c *localfarm.Cluster) (string, error) {
-	first, err := netip.ParseAddrPort(c.HTTPAddrs()[0])
+func serveFailoverAPI(ctx context.Context, cluster *localfarm.Cluster) (string, error) {
+	first, err := netip.ParseAddrPort(cluster.HTTPAddrs()[0])
 	if err != nil {
 		return "", err
 	}
@@ -55,14 +55,14 @@ func serveSteadyAPI(ctx context.Context, c *localfarm.Cluster) (string, error) {
 	defer claim.Release()
 	addr := fmt.Sprint("127.0.0.1:", first.Port()-1)
 	// If that port is taken, use any free one.
-	if claim.Reserve(addr) != "" {
+	if taken := claim.Reserve(addr); taken != "" {
 		addr = "127.0.0.1:0"
 	}
 	listener, err := net.Listen("tcp", addr)
 	if err != nil {
 		return "", fmt.Errorf("HTTP API: %w", err)
 	}
-	server := &http.Server{Handler: httpapi.New(ctx, httpapi.Setup{Nodes: c.Addrs()}), ReadTimeout: pageReadTimeout}
+	server := &http.Server{Handler: httpapi.New(ctx, httpapi.Setup{Nodes: cluster.Addrs()}), ReadTimeout: pageReadTimeout}
 	context.AfterFunc(ctx, func() { _ = server.Close() })
 	go func() { _ = server.Serve(listener) }() // it fails only when it is closed
 	return listener.Addr().String(), nil
