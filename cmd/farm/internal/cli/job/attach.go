@@ -19,9 +19,12 @@ import (
 	"farm/internal/tables/records"
 )
 
+// This file implements --attach, which sends further files with each input. A path of --attach is a
+// template like the command line: {}.bai names a.bam.bai for the input a.bam.
+
 // attachment is a value of --attach.
 type attachment struct {
-	text string
+	text string // as the user has typed it
 	path *argv.Path
 }
 
@@ -34,55 +37,60 @@ func (list *attachments) flag() cli.Flag {
 		Value: cmdline.Setter(func(text string) error {
 			path, err := argv.ParsePath(text)
 			if err == nil {
-				*list = append(*list, attachment{text, path})
+				*list = append(*list, attachment{text: text, path: path})
 			}
 			return err
 		})}
 }
 
-// any reports whether has is true for one of the paths.
-func (list attachments) any(has func(*argv.Path) bool) bool {
-	return slices.ContainsFunc(list, func(a attachment) bool { return has(a.path) })
+// anyPath reports whether one of the paths satisfies the predicate.
+func (list attachments) anyPath(matches func(*argv.Path) bool) bool {
+	return slices.ContainsFunc(list, func(a attachment) bool { return matches(a.path) })
 }
 
 // mention reports whether a path has a placeholder for a column.
 func (list attachments) mention(column string) bool {
-	return list.any(func(p *argv.Path) bool { return p.Mentions(column) })
+	return list.anyPath(func(p *argv.Path) bool { return p.Mentions(column) })
 }
 
-// commandWith is a command line together with the paths of --attach.
-type commandWith struct {
+// commandWithAttachments is a command line together with the paths of --attach. Both can have
+// placeholders, so the reader of the inputs must know which columns either of them uses.
+type commandWithAttachments struct {
 	template *argv.Template
 	attached attachments
 }
 
 // Mentions implements records.Command.
-func (c commandWith) Mentions(column string) bool {
+func (c commandWithAttachments) Mentions(column string) bool {
 	return c.template.Mentions(column) || c.attached.mention(column)
 }
 
 // Check implements records.Command.
-func (c commandWith) Check(record json.RawMessage) error {
-	_, err := c.template.Expand(record, 1)
+func (c commandWithAttachments) Check(record json.RawMessage) error {
+	_, err := c.template.Expand(record, 1) // any number will do for {#}
 	return err
 }
 
 // FailingInput implements records.Command.
-func (commandWith) FailingInput(cause string) json.RawMessage { return argv.FailingInput(cause) }
+func (commandWithAttachments) FailingInput(cause string) json.RawMessage {
+	return argv.FailingInput(cause)
+}
 
 // IsFailing implements records.Command.
-func (commandWith) IsFailing(record json.RawMessage) bool { return argv.IsFailing(record) }
+func (commandWithAttachments) IsFailing(record json.RawMessage) bool { return argv.IsFailing(record) }
 
-func (c commandWith) needsInput() bool {
-	return c.template.NeedsInput() || c.attached.any((*argv.Path).NeedsInput)
+// needsInput reports whether the command line or a path has a placeholder for the input.
+func (c commandWithAttachments) needsInput() bool {
+	return c.template.NeedsInput() || c.attached.anyPath((*argv.Path).NeedsInput)
 }
 
-func (c commandWith) needsColumns() bool {
-	return c.template.NeedsColumns() || c.attached.any((*argv.Path).NeedsColumns)
+// needsColumns reports whether a placeholder names a column.
+func (c commandWithAttachments) needsColumns() bool {
+	return c.template.NeedsColumns() || c.attached.anyPath((*argv.Path).NeedsColumns)
 }
 
-// columns returns the columns of a table that the job needs.
-func (c commandWith) columns(all []string) []string {
+// columns returns the columns of a table that the job needs. With --attach it keeps all of them.
+func (c commandWithAttachments) columns(all []string) []string {
 	if len(c.attached) > 0 {
 		return all
 	}
@@ -92,7 +100,7 @@ func (c commandWith) columns(all []string) []string {
 // filesOfInput returns the files that --files and --attach give to an input. It serves as
 // tasks.Map.InputFiles.
 func (o *jobOptions) filesOfInput(input json.RawMessage) (paths []string, err error) {
-	if argv.IsFailing(input) { // the input stands for an unfit record, and only fails
+	if argv.IsFailing(input) { // a stand-in for an invalid record, which fails without running
 		return nil, nil
 	}
 	if filesOf := o.inputs.sweep.filesOf; filesOf != nil {
@@ -110,7 +118,7 @@ func (o *jobOptions) filesOfInput(input json.RawMessage) (paths []string, err er
 	return paths, nil
 }
 
-// escapeValue returns a pattern that selects only the given text, also between braces.
+// escapeValue escapes text for use in a glob pattern, also inside {a,b}.
 func escapeValue(text string) string {
 	return strings.NewReplacer(",", `\,`, "}", `\}`).Replace(glob.Escape(text))
 }
@@ -120,7 +128,7 @@ func escapeValue(text string) string {
 func (a attachment) find(dir string, input json.RawMessage) ([]string, error) {
 	paths, isPattern, err := a.path.Expand(input, escapeValue)
 	if err == nil && isPattern {
-		paths, err = match(dir, paths[0])
+		paths, err = expandPattern(dir, paths[0])
 	}
 	if err != nil {
 		return nil, err
@@ -140,16 +148,16 @@ func (a attachment) find(dir string, input json.RawMessage) ([]string, error) {
 	return paths, nil
 }
 
-// match returns the files and folders that a pattern selects. A folder that it cannot read is an
-// error.
-func match(dir, pattern string) ([]string, error) {
+// expandPattern returns the files and folders that a glob pattern selects. A relative pattern and
+// its results begin at dir. An unreadable folder is an error.
+func expandPattern(dir, pattern string) ([]string, error) {
 	prefix := ""
 	if dir != "" && !filepath.IsAbs(pattern) {
 		prefix = strings.TrimSuffix(dir, "/") + "/"
 	}
-	var unread error
-	paths, err := glob.Expand(escapeValue(prefix)+pattern, func(err error) { unread = cmp.Or(unread, err) })
-	if err := cmp.Or(err, unread); err != nil {
+	var readErr error
+	paths, err := glob.Expand(escapeValue(prefix)+pattern, func(err error) { readErr = cmp.Or(readErr, err) })
+	if err := cmp.Or(err, readErr); err != nil {
 		return nil, err
 	}
 	if len(paths) == 0 {

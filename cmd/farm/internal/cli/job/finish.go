@@ -16,100 +16,116 @@ import (
 	"farm/tasks"
 )
 
+// This file has the two ways in which "farm map" and "farm run" end: submitMap for --detach, and
+// otherwise runMapToEnd.
+
 // submitMap submits all inputs of a map and names the commands that return to the job.
-func (a *actions) submitMap(ctx context.Context, conn *connect.Connection, src work.Source, run *tasks.MapRun, total int64, o *jobOptions) error {
-	bar := a.io.Progress((&mapProgress{conn: conn, run: run, watch: &jobWatch{}, total: total, begun: time.Now(), end: "sealing the job"}).line)
+func (a *actions) submitMap(ctx context.Context, conn *connect.Connection, src work.Source, run *tasks.MapRun, total int64, opts *jobOptions) error {
+	progress := &mapProgress{conn: conn, run: run, watch: &jobWatch{}, total: total, begun: time.Now(), endText: "sealing the job"}
+	bar := a.io.Progress(progress.line)
 	defer bar.End()
 	job, err := run.Submit(ctx)
 	bar.End()
-	if errors.Is(err, tasks.ErrStopped) {
+	if errors.Is(err, tasks.ErrStopped) { // the job has reached its limit of failures
 		a.io.Message(`the job took no further inputs; "farm job failures %s" lists the failed ones`, run.ID)
-		if !o.json && !a.farm.IsFollowed() {
+		if !opts.json && !a.farm.IsFollowed() {
 			fmt.Fprintln(a.io.Out, run.ID)
 		}
 	}
 	if err != nil {
-		return a.mapFailed(ctx, conn, src, run, err)
+		return a.reportMapError(ctx, conn, src, run, err)
 	}
-	o.isFollowed = a.farm.IsFollowed()
-	a.adviseSubmitted(ctx, conn, o, run, job)
-	if o.json {
+	opts.isFollowed = a.farm.IsFollowed()
+	a.adviseSubmitted(ctx, conn, opts, run, job)
+	if opts.json {
 		return a.io.PrintJSON(view.Job(job))
 	}
 	fmt.Fprintln(a.io.Out, job.ID)
 	return nil
 }
 
-// completeMap submits the inputs of a map, writes the results, and waits for the end of the
-// job.
-func (a *actions) completeMap(ctx context.Context, conn *connect.Connection, src work.Source, run *tasks.MapRun, results *resultFile, total int64, o *jobOptions) error {
-	end := "waiting for the end of the job"
-	if o.outDir != "" {
-		end = "receiving files"
+// runMapToEnd submits the inputs of a map, writes the results, and waits for the end of the job.
+// total is the number of inputs, or 0 if that is not known.
+func (a *actions) runMapToEnd(ctx context.Context, conn *connect.Connection, src work.Source, run *tasks.MapRun, results *resultFile, total int64, opts *jobOptions) error {
+	endText := "waiting for the end of the job"
+	if opts.outDir != "" {
+		endText = "receiving files"
 	}
 	watch := a.watchJob(ctx, conn, run.ID)
 	defer watch.stop()
-	bar := a.showProgress(watch, (&mapProgress{conn: conn, run: run, watch: watch, total: total, begun: time.Now(), end: end}).line)
+	progress := &mapProgress{conn: conn, run: run, watch: watch, total: total, begun: time.Now(), endText: endText}
+	bar := a.showProgress(watch, progress.line)
 	defer bar.End()
-	failed, err := results.addAll(o.outcomes(a.io.WithWarnings(ctx), run), o.maxFailures)
+	failed, err := results.addAll(opts.outcomes(a.io.WithWarnings(ctx), run), opts.maxFailures)
 	// A broken output cancels the job. During the loop over the results, tasks.MapRun does that.
 	// The last buffered lines can fail after the loop, so the command must do it here.
-	if results.lines.flush() != nil && !detached(ctx) && !o.endedEarly {
+	flushErr := results.stdoutBuffer.flush()
+	if flushErr != nil && !isDetached(ctx) && !opts.endedEarly {
 		a.cancelJob(ctx, conn, run.ID)
 	}
 	if err != nil {
 		bar.End()
-		if input, ok := errors.AsType[*tasks.InputError](err); ok && errors.Is(input, tasks.ErrSkipped) {
-			err = skippedError(ctx, conn, run.ID, input.Position)
-		} else if ok && len(input.Input) > 0 {
-			a.adviseFailedInput(ctx, conn, o, run.ID, input)
-			if o.display.failure != nil { // adviseFailedInput has shown the error
-				err = fmt.Errorf("%w (%w)", cmdline.ErrSilent, err)
-			}
-		}
+		err = a.explainInputError(ctx, conn, opts, run.ID, err)
 		if results.file != nil && results.file.Replaces() {
-			a.io.Message("%s was not written", o.out)
+			a.io.Message("%s was not written", opts.out)
 		}
-		return a.mapFailed(ctx, conn, src, run, err)
+		return a.reportMapError(ctx, conn, src, run, err)
 	}
 	if err := results.commit(run.ID); err != nil {
 		return err
 	}
 	if submitted, _ := run.Progress(); submitted == 0 {
 		a.io.Message("there are no inputs, so nothing ran")
-	} else if o.outDir != "" {
-		work.TellSaved(a.io, conn, o.outDir)
+	} else if opts.outDir != "" {
+		work.TellSaved(a.io, conn, opts.outDir)
 	}
 	if failed > 0 {
-		if o.FoldCall != "" { // fold the results of the other inputs
+		if opts.FoldCall != "" { // fold the results of the other inputs
 			if _, err := run.Handle().Wait(ctx); err != nil {
-				return a.mapFailed(ctx, conn, src, run, err)
+				return a.reportMapError(ctx, conn, src, run, err)
 			}
 		}
 		bar.End()
-		if o.outDir != "" && !o.KeepFailedFiles {
+		if opts.outDir != "" && !opts.KeepFailedFiles {
 			a.io.Message("a failed run keeps its files only with --keep-failed-files")
 		}
-		hasFiles := !o.Here && (o.InputFiles != nil || len(o.Shared) > 0)
+		hasFiles := !opts.Here && (opts.InputFiles != nil || len(opts.Shared) > 0)
 		return a.withFirstCause(ctx, conn, run.ID, results, results.failedInputsError(run.ID, failed, hasFiles))
 	}
-	// No fold, or its value would be incomplete.
-	if o.FoldCall == "" || results.sideEvents.failedJoined > 0 {
+	// After a failed joined task, the value of the fold would be incomplete.
+	if opts.FoldCall == "" || results.sideEvents.failedJoined > 0 {
 		return nil
 	}
-	info, err := run.Fold(ctx)
+	lastFold, err := run.Fold(ctx)
 	bar.End()
-	if _, failed := errors.AsType[*tasks.TaskError](err); failed {
+	if _, foldFailed := errors.AsType[*tasks.TaskError](err); foldFailed {
 		a.io.Message(`the fold %s of job %s failed, so its total in namespace %s is incomplete; "farm job retry %[2]s" folds the missing results`,
-			o.FoldCall, run.ID, o.FoldNamespace)
+			opts.FoldCall, run.ID, opts.FoldNamespace)
 	}
 	if err != nil {
-		return a.mapFailed(ctx, conn, src, run, err)
+		return a.reportMapError(ctx, conn, src, run, err)
 	}
 	if j, err := conn.JobHandle(run.ID).Get(ctx); err == nil {
 		a.tellFoldOrder(j)
 	}
-	return a.showFold(info, o.json)
+	return a.showFold(lastFold, opts.json)
+}
+
+// explainInputError describes the failed or skipped input that has ended the results, and returns
+// the error to report in place of err. It returns other errors unchanged.
+func (a *actions) explainInputError(ctx context.Context, conn *connect.Connection, opts *jobOptions, jobID string, err error) error {
+	input, ok := errors.AsType[*tasks.InputError](err)
+	if ok && errors.Is(input, tasks.ErrSkipped) {
+		return skippedError(ctx, conn, jobID, input.Position)
+	}
+	if !ok || len(input.Input) == 0 {
+		return err
+	}
+	a.adviseFailedInput(ctx, conn, opts, jobID, input)
+	if opts.display.failure != nil { // adviseFailedInput has shown the error
+		return fmt.Errorf("%w (%w)", cmdline.ErrSilent, err)
+	}
+	return err
 }
 
 // outcomes yields the result or the failure of each input. If the caller's loop ends early,
@@ -139,8 +155,9 @@ func (a *actions) cancelJob(ctx context.Context, conn *connect.Connection, id st
 	}
 }
 
-// mapFailed turns the error of a map into the error of the command.
-func (a *actions) mapFailed(ctx context.Context, conn *connect.Connection, src work.Source, run *tasks.MapRun, err error) error {
+// reportMapError gives the advice for a map that has failed, prints the failure, and returns the
+// error of the command.
+func (a *actions) reportMapError(ctx context.Context, conn *connect.Connection, src work.Source, run *tasks.MapRun, err error) error {
 	a.adviseEarlyEnd(ctx, conn, run, err)
 	if ctx.Err() != nil || errors.Is(err, cmdline.ErrSilent) {
 		return err

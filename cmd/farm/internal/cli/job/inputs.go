@@ -24,14 +24,15 @@ import (
 // the rest is for the other fields of the task.
 const maxLine = 1<<20 - 64<<10
 
-// inputs are the inputs of a job: the records of data files, or a sweep of --files and --grid. A
-// command calls the method read, may then set Type and MaxRecord, and calls the method open.
+// inputs are the inputs of a job: the records of data files, or a sweep, which is all combinations
+// of the files of --files and the values of --grid. A command calls readFlags, may then set Type
+// and MaxRecord, and calls open.
 type inputs struct {
 	datafile.Reader
-	sweep    sweep
-	attached attachments
-	named    bool // a flag names the inputs, so they do not come from standard input by default
-	once     bool // the job has only one input, the JSON value null
+	sweep       sweep
+	attached    attachments
+	namedByFlag bool // a flag names the inputs, so they do not come from standard input by default
+	runsOnce    bool // the job has only one input, the JSON value null
 
 	fromFarm   bool // the job is a stage, whose inputs come from earlier jobs
 	stdinHasID bool // standard input has the ID of an earlier job
@@ -45,17 +46,17 @@ func (in *inputs) flags() []cli.Flag {
 	}, in.sweep.flags()...)
 }
 
-// read reads the flags that describe the inputs.
-func (in *inputs) read(verb string, c *cli.Context) error {
+// readFlags reads the flags that describe the inputs.
+func (in *inputs) readFlags(verb string, c *cli.Context) error {
 	in.MaxRecord, in.Paths = maxLine, c.StringSlice("in")
-	// If the job allows failures, an unfit record becomes a failed input.
+	// If the job allows failures, a record that does not fit the type becomes a failed input.
 	in.FailsUnfit = c.Int("max-failures") != 0
-	in.named = len(in.Paths) > 0 || in.sweep.given()
-	if !in.named {
+	in.namedByFlag = len(in.Paths) > 0 || in.sweep.given()
+	if !in.namedByFlag {
 		in.Paths = []string{records.Stdin}
 	}
 	if in.sweep.given() {
-		if err := refuseDataFlags(verb, c, in.sweep.flag()); err != nil {
+		if err := refuseDataFlags(verb, c, in.sweep.flagName()); err != nil {
 			return err
 		}
 	}
@@ -75,14 +76,14 @@ func refuseDataFlags(verb string, c *cli.Context, source string) error {
 
 // fromStdin reports whether inputs come from standard input.
 func (in *inputs) fromStdin() bool {
-	return !in.once && !in.fromFarm && slices.Contains(in.Paths, records.Stdin)
+	return !in.runsOnce && !in.fromFarm && slices.Contains(in.Paths, records.Stdin)
 }
 
 // open prepares the reading of the inputs. If they can be read twice, it first checks and counts
 // them.
 func (in *inputs) open(ctx context.Context) (datafile.Inputs, error) {
 	switch {
-	case in.once:
+	case in.runsOnce:
 		return datafile.Inputs{Lines: tasks.Values([]any{nil}), Total: 1}, nil
 	case in.sweep.given():
 		return in.sweep.open(in.Streams, &in.ReaderOptions)
@@ -90,9 +91,9 @@ func (in *inputs) open(ctx context.Context) (datafile.Inputs, error) {
 	return in.OpenInputs(ctx)
 }
 
-// first yields the inputs that --preview shows.
-func (in *inputs) first(ctx context.Context) iter.Seq2[json.RawMessage, error] {
-	if !in.once && !in.sweep.given() {
+// previewInputs yields the inputs that --preview shows.
+func (in *inputs) previewInputs(ctx context.Context) iter.Seq2[json.RawMessage, error] {
+	if !in.runsOnce && !in.sweep.given() {
 		return in.First(ctx)
 	}
 	return func(yield func(json.RawMessage, error) bool) {
@@ -101,7 +102,7 @@ func (in *inputs) first(ctx context.Context) iter.Seq2[json.RawMessage, error] {
 			yield(nil, err)
 			return
 		}
-		if !in.once {
+		if !in.runsOnce {
 			in.Streams.Message("the job has %d %s", all.Total, present.Noun(int(all.Total), "input"))
 		}
 		datafile.Head(all.Lines)(yield)
@@ -147,19 +148,23 @@ func checkFirst(all iter.Seq2[json.RawMessage, error], check func(int64, json.Ra
 }
 
 // refuseExpandedPattern returns a check for a pattern without quotes. The shell turns "--files
-// *.csv" into "--files a.csv b.csv", and b.csv would become the first argument of the verb. isOwn
-// reports whether the arguments begin as the verb expects.
-func refuseExpandedPattern(isOwn func(args []string) bool) cli.BeforeFunc {
+// *.csv" into "--files a.csv b.csv", and b.csv would become the first argument of the verb.
+// argsLookRight reports whether the arguments begin as the verb expects.
+func refuseExpandedPattern(argsLookRight func(args []string) bool) cli.BeforeFunc {
 	return func(c *cli.Context) error {
-		// line has all words after "farm", and line[n-2] is the last flag if it has a value.
-		args, line := c.Args().Slice(), c.Lineage()[1].Args().Slice()
-		n := len(line) - len(args)
-		if len(args) == 0 || n < 2 || line[n-2] != "--files" && line[n-2] != "--in" {
+		args := c.Args().Slice()
+		words := c.Lineage()[1].Args().Slice()   // all words after "farm"
+		lastFlagAt := len(words) - len(args) - 2 // the flag and its value precede the arguments
+		if len(args) == 0 || lastFlagAt < 0 {
 			return nil
 		}
-		if _, err := os.Lstat(args[0]); err == nil && !isOwn(args) {
+		lastFlag := words[lastFlagAt]
+		if lastFlag != "--files" && lastFlag != "--in" {
+			return nil
+		}
+		if _, err := os.Lstat(args[0]); err == nil && !argsLookRight(args) {
 			return usage.Errorf("%s: %s takes one value, but %q follows it; put quotes around the pattern, as in %[2]s '*%[4]s'",
-				c.Command.Name, line[n-2], args[0], filepath.Ext(args[0]))
+				c.Command.Name, lastFlag, args[0], filepath.Ext(args[0]))
 		}
 		return nil
 	}

@@ -11,6 +11,9 @@
 // earlier jobs; their results and created files are its products. A fleet is the set of workers
 // that a command starts with --ssh or --slurm.
 //
+// map.go and run.go read their flags into jobOptions, and runJob in launch.go carries the job out.
+// job.go, job_*.go and retry.go have the verbs of "farm job".
+//
 // Functions whose names begin with tell, warn or advise only write to standard error.
 package job
 
@@ -37,6 +40,7 @@ import (
 	"farm/tasks"
 )
 
+// actions has what all commands of this package share.
 type actions struct {
 	io    *console.Streams
 	farm  *connect.Connector
@@ -52,64 +56,65 @@ func Commands(streams *console.Streams, farm *connect.Connector) []*cli.Command 
 func (a *actions) jobCommand() *cli.Command {
 	return &cli.Command{
 		Name: "job", Usage: "watch and control the jobs of map and run, and read their results", UsageText: "farm job VERB [flags] [args]",
-		Subcommands: []*cli.Command{a.jobLsCommand(), a.jobShowCommand(), a.jobWaitCommand(), a.jobResultsCommand(), a.jobFailuresCommand(), a.jobRetryCommand(), a.jobCancelCommand(), a.jobRemoveCommand()},
+		Subcommands: []*cli.Command{a.jobListCommand(), a.jobShowCommand(), a.jobWaitCommand(), a.jobResultsCommand(), a.jobFailuresCommand(), a.jobRetryCommand(), a.jobCancelCommand(), a.jobRemoveCommand()},
 	}
 }
 
-func (a *actions) jobLsCommand() *cli.Command {
-	var f tasks.JobFilter
+func (a *actions) jobListCommand() *cli.Command {
+	var filter tasks.JobFilter
 	return &cli.Command{
 		Name: "list", Aliases: []string{"ls"}, Usage: "list jobs, the newest first", UsageText: "farm job list [flags]",
 		Description: "List unfinished jobs, and finished ones until the end of their retention period. DONE counts inputs, and STORED is the space that " +
 			"\"farm job remove\" frees at most. If the list has stages of a pipeline, PIPELINE has their skipped inputs and earlier jobs.",
 		Flags: cmdline.ClientFlags(
-			&cli.StringFlag{Name: "state", Usage: "select only jobs in `STATE`: " + strings.Join(view.JobStates, ", "), Destination: &f.State},
-			&cli.IntFlag{Name: "limit", Usage: "list at most `N` jobs", Value: 100, Destination: &f.Limit}),
+			&cli.StringFlag{Name: "state", Usage: "select only jobs in `STATE`: " + strings.Join(view.JobStates, ", "), Destination: &filter.State},
+			&cli.IntFlag{Name: "limit", Usage: "list at most `N` jobs", Value: 100, Destination: &filter.Limit}),
 		Action: cmdline.Action(0, 0, func(c *cli.Context, _ []string) error {
-			if f.State != "" && !slices.Contains(view.JobStates, f.State) {
-				return usage.Errorf("job list: --state %q is not one of %s", f.State, strings.Join(view.JobStates, ", "))
+			if filter.State != "" && !slices.Contains(view.JobStates, filter.State) {
+				return usage.Errorf("job list: --state %q is not one of %s", filter.State, strings.Join(view.JobStates, ", "))
 			}
-			if f.Limit < 1 {
+			if filter.Limit < 1 {
 				return usage.Errorf("job list: --limit must be positive")
 			}
 			return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
-				return a.runJobLs(ctx, conn, f, c.Bool("json"))
+				return a.runJobList(ctx, conn, filter, c.Bool("json"))
 			})
 		}),
 	}
 }
 
-func (a *actions) runJobLs(ctx context.Context, conn *connect.Connection, f tasks.JobFilter, asJSON bool) error {
-	list, err := conn.Jobs(ctx, f)
+func (a *actions) runJobList(ctx context.Context, conn *connect.Connection, filter tasks.JobFilter, asJSON bool) error {
+	jobs, err := conn.Jobs(ctx, filter)
 	if err != nil {
 		return err
 	}
 	columns := []string{"ID", "STATE", "DONE", "FAILED", "FOLDED", "CREATED", "TOOK", "BY", "STORED", "RUNS"}
-	optional := []string{"FOLDED", "TOOK"}
-	if slices.ContainsFunc(list, (*tasks.Job).IsStage) {
-		columns, optional = append(columns, "PIPELINE"), append(optional, "BY", "STORED", "CREATED")
+	optional := []string{"FOLDED", "TOOK"} // a narrow terminal drops these columns
+	if slices.ContainsFunc(jobs, (*tasks.Job).IsStage) {
+		columns = append(columns, "PIPELINE")
+		optional = append(optional, "BY", "STORED", "CREATED")
 	}
-	t := a.io.Table(columns...).KeepReadable(columns[len(columns)-1], optional...)
-	for _, j := range list {
+	table := a.io.Table(columns...).KeepReadable(columns[len(columns)-1], optional...)
+	for _, job := range jobs {
 		if asJSON {
-			if err := a.io.PrintJSON(view.Job(j)); err != nil {
+			if err := a.io.PrintJSON(view.Job(job)); err != nil {
 				return err
 			}
 			continue
 		}
 		folded := ""
-		if j.Folds > 0 {
-			folded = fmt.Sprintf("%d/%d", j.Folded, j.Folds)
+		if job.Folds > 0 {
+			folded = fmt.Sprintf("%d/%d", job.Folded, job.Folds)
 		}
-		cells := []any{j.ID, j.State, view.DoneText(j), j.FailedTasks(), folded, a.io.TimeText(j.Created), jobDuration(j),
-			j.By, view.SizeText(j.StoredBytes), shortenText(cmp.Or(j.Command, j.Call)), stageSummary(j)}
-		t.Row(cells[:len(columns)]...)
+		cells := []any{job.ID, job.State, view.DoneText(job), job.FailedTasks(), folded, a.io.TimeText(job.Created), jobDuration(job),
+			job.By, view.SizeText(job.StoredBytes), shortenText(cmp.Or(job.Command, job.Call)), stageSummary(job)}
+		table.Row(cells[:len(columns)]...) // the last cell is only for the column PIPELINE
 	}
-	if !asJSON && (len(list) > 0 || !a.io.OutTerm) {
-		t.Print()
+	if !asJSON && (len(jobs) > 0 || !a.io.OutTerm) {
+		table.Print()
 	}
 	if !asJSON {
-		a.noteIncomplete(list...)
+		a.tellIncomplete(jobs...)
 	}
 	return nil
 }
@@ -117,31 +122,30 @@ func (a *actions) runJobLs(ctx context.Context, conn *connect.Connection, f task
 // maxIncompleteNotes is the largest number of incomplete jobs that a command reports one by one.
 const maxIncompleteNotes = 5
 
-// noteIncomplete tells the user which jobs lack the end of their input, and how to continue them.
-func (a *actions) noteIncomplete(jobs ...*tasks.Job) {
-	n := 0
+// tellIncomplete tells the user which jobs lack the end of their input, and how to continue them.
+func (a *actions) tellIncomplete(jobs ...*tasks.Job) {
+	incomplete := 0
 	for _, j := range jobs {
 		if j.Incomplete == "" {
 			continue
 		}
-		n++
-		if n <= maxIncompleteNotes {
+		incomplete++
+		if incomplete <= maxIncompleteNotes {
 			a.io.Message("%s", j.Incomplete)
 		}
 	}
-	n -= maxIncompleteNotes
-	if n > 0 {
-		a.io.Message("the same holds for %d other %s without a total in DONE", n, present.Noun(n, "job"))
+	if others := incomplete - maxIncompleteNotes; others > 0 {
+		a.io.Message("the same holds for %d other %s without a total in DONE", others, present.Noun(others, "job"))
 	}
 }
 
-// noteJobEnd reads a job, and tells the user if it lacks the end of its input. The note only adds
-// to another message, so it is left out if the farm does not answer soon.
-func (a *actions) noteJobEnd(ctx context.Context, conn *connect.Connection, id string) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), jobAskEvery)
+// tellIfIncomplete reads a job, and tells the user if it lacks the end of its input. The note only
+// adds to another message, so it is left out if the farm does not answer soon.
+func (a *actions) tellIfIncomplete(ctx context.Context, conn *connect.Connection, id string) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), jobPollInterval)
 	defer cancel()
 	if j, err := conn.JobHandle(id).Get(ctx); err == nil {
-		a.noteIncomplete(j)
+		a.tellIncomplete(j)
 	}
 }
 
@@ -159,28 +163,30 @@ func (a *actions) jobShowCommand() *cli.Command {
 			"together, and the greatest memory of one of them. \"Skipped\" counts the inputs for which an earlier job has no result. " +
 			"For a job of a pipeline, a table of all stages follows.",
 		Action: a.farm.Action(1, 1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
-			j, err := conn.InspectJob(ctx, args[0])
+			job, err := conn.InspectJob(ctx, args[0])
 			if err != nil {
 				return err
 			}
-			first, err := conn.MapOptions(ctx, j.ID)
+			firstTask, err := conn.MapOptions(ctx, job.ID)
 			if err != nil {
 				return err
 			}
-			object := view.Job(j)
-			if first != nil {
-				object.Options = new(taskopts.Of(first).JSON())
+			object := view.Job(job)
+			if firstTask != nil {
+				object.Options = new(taskopts.Of(firstTask).JSON())
 			}
 			return a.io.PrintObject(c.Bool("json"), object, func() {
-				a.showJob(j, first, firstFailure(ctx, conn, j))
-				if len(j.Stages()) > 0 {
+				a.showJob(job, firstTask, firstFailedTaskID(ctx, conn, job))
+				if len(job.Stages()) > 0 {
 					fmt.Fprintln(a.io.Out)
-					view.PrintStages(a.io, j.Stages())
+					view.PrintStages(a.io, job.Stages())
 				}
-				if j.Waiting.Tasks > 0 || j.Waiting.Text != "" && j.Incomplete == "" { // the line "incomplete" explains a wait for inputs
-					a.io.Message("%s", j.WaitText())
+				// The line "incomplete" has already explained a wait for inputs.
+				waitsForOtherReason := job.Waiting.Text != "" && job.Incomplete == ""
+				if job.Waiting.Tasks > 0 || waitsForOtherReason {
+					a.io.Message("%s", job.WaitText())
 				}
-				for _, earlier := range connect.StagesBefore(j) {
+				for _, earlier := range connect.StagesBefore(job) {
 					if earlier.Waiting.Stuck {
 						a.io.Message("%s", earlier.WaitText())
 					}
@@ -190,93 +196,97 @@ func (a *actions) jobShowCommand() *cli.Command {
 	}
 }
 
-// firstFailure returns the ID of a job's first unsuccessful task, or "" if that task was cancelled
-// or skipped.
-func firstFailure(ctx context.Context, conn *connect.Connection, j *tasks.Job) string {
-	if j.FirstError == "" || j.FailedTasks() == 0 {
+// firstFailedTaskID returns the ID of a job's first failed task, or "" if it finds none. Cancelled
+// and skipped tasks do not count as failed.
+func firstFailedTaskID(ctx context.Context, conn *connect.Connection, job *tasks.Job) string {
+	if job.FirstError == "" || job.FailedTasks() == 0 {
 		return ""
 	}
-	if j.Skipped > 0 {
-		return cmp.Or(firstInputError(ctx, conn, j.ID, isOwnFailure), &tasks.InputError{}).Task
-	}
-	if i, err := conn.Get(ctx, j.FirstError); err == nil && i.State == tasks.Cancelled {
+	if job.Skipped > 0 { // FirstError can be a skipped task
+		if failure := firstInputError(ctx, conn, job.ID, isOwnFailure); failure != nil {
+			return failure.Task
+		}
 		return ""
 	}
-	return j.FirstError
+	if task, err := conn.Get(ctx, job.FirstError); err == nil && task.State == tasks.Cancelled {
+		return ""
+	}
+	return job.FirstError
 }
 
-// showJob shows a job. first has the options of its first task, or is nil. failure is the ID of a
-// failed task, or "".
-func (a *actions) showJob(j *tasks.Job, first *tasks.Task, failure string) {
+// showJob prints the fields of a job that are neither empty nor 0. firstTask has the options of its
+// first task, and can be nil. failedTaskID can be "".
+func (a *actions) showJob(job *tasks.Job, firstTask *tasks.Task, failedTaskID string) {
+	const nameWidth = 12
 	line := func(name string, v any) {
 		if s := fmt.Sprint(v); s != "" && s != "0" {
-			a.io.PrintField(12, name, s)
+			a.io.PrintField(nameWidth, name, s)
 		}
 	}
-	line("id", j.ID)
-	line("state", j.State)
-	line("stopped", j.Stopped)
-	line("incomplete", j.Incomplete)
-	line("disturbed", j.Disturbed)
-	line("by", j.By)
-	line("kind", j.Kind)
-	line("call", j.Call)
-	line("command", j.Command)
-	line("earlier", view.EarlierText(j))
-	line("folder", j.Folder)
-	line("not seen", j.Unseen)
-	line("program", view.SizeText(j.ProgramBytes))
-	line("shared", view.SizeText(j.SharedBytes))
-	line("stored", view.SizeText(j.StoredBytes))
-	if j.KeepFailedFiles {
+	line("id", job.ID)
+	line("state", job.State)
+	line("stopped", job.Stopped)
+	line("incomplete", job.Incomplete)
+	line("disturbed", job.Disturbed)
+	line("by", job.By)
+	line("kind", job.Kind)
+	line("call", job.Call)
+	line("command", job.Command)
+	line("earlier", view.EarlierText(job))
+	line("folder", job.Folder)
+	line("not seen", job.Unseen)
+	line("program", view.SizeText(job.ProgramBytes))
+	line("shared", view.SizeText(job.SharedBytes))
+	line("stored", view.SizeText(job.StoredBytes))
+	if job.KeepFailedFiles {
 		line("keeps", "created files, also of failed runs")
-	} else if j.KeepFiles {
+	} else if job.KeepFiles {
 		line("keeps", "created files")
 	}
-	if files := discardedText(j); files != "" {
+	if files := discardedText(job); files != "" {
 		line("discarded", files+"; farm keeps only those in the folder of a task, and none with --keep-files=false")
 	}
-	if j.Concurrency > 0 {
-		line("limit", fmt.Sprintf("%d at once (-j)", j.Concurrency))
+	if job.Concurrency > 0 {
+		line("limit", fmt.Sprintf("%d at once (-j)", job.Concurrency))
 	}
-	line("may fail", failureLimitText(j))
-	line("inputs", j.Inputs)
-	line("done", j.Done)
-	if j.Reuse {
-		line("reused", reuseText(j))
+	line("may fail", failureLimitText(job))
+	line("inputs", job.Inputs)
+	line("done", job.Done)
+	if job.Reuse {
+		line("reused", reuseText(job))
 	}
-	line("skipped", j.Skipped)
-	line("retries", j.Retries)
-	if j.LeastRetries > 0 {
-		line("each input", fmt.Sprintf("may try again %d %s (--retries)", j.LeastRetries, present.Noun(j.LeastRetries, "time")))
+	line("skipped", job.Skipped)
+	line("retries", job.Retries)
+	if job.LeastRetries > 0 {
+		line("each input", fmt.Sprintf("may try again %d %s (--retries)", job.LeastRetries, present.Noun(job.LeastRetries, "time")))
 	}
-	line("tasks", j.Total)
-	line("running", j.Running)
-	line("succeeded", j.Succeeded)
+	line("tasks", job.Total)
+	line("running", job.Running)
+	line("succeeded", job.Succeeded)
 	// Failed includes the cancelled and the skipped tasks, and FoldFailed the cancelled folds.
-	line("failed", j.Failed-j.Cancelled-j.SkippedTasks)
-	line("cancelled", j.Cancelled+j.FoldCancelled)
-	line("folded", j.Folded)
-	line("fold failed", j.FoldFailed-j.FoldCancelled)
-	line("last fold", j.LastFold)
-	if j.OutOfOrder {
-		line("fold order", warning.FoldOutOfOrder(j.ID))
+	line("failed", job.Failed-job.Cancelled-job.SkippedTasks)
+	line("cancelled", job.Cancelled+job.FoldCancelled)
+	line("folded", job.Folded)
+	line("fold failed", job.FoldFailed-job.FoldCancelled)
+	line("last fold", job.LastFold)
+	if job.OutOfOrder {
+		line("fold order", warning.FoldOutOfOrder(job.ID))
 	}
-	line("first error", failure)
-	line("created", view.Time(j.Created))
-	line("finished", view.Time(j.Finished))
-	line("took", jobDuration(j))
-	if left := j.Remaining().Round(time.Second); left > 0 {
+	line("first error", failedTaskID)
+	line("created", view.Time(job.Created))
+	line("finished", view.Time(job.Finished))
+	line("took", jobDuration(job))
+	if left := job.Remaining().Round(time.Second); left > 0 {
 		line("remaining", "about "+left.String())
 	}
-	line("used", view.UsageText(j.CPUSeconds, j.PeakMemory))
-	line("speculated", extraWorkText(j))
-	showWorkers(j, line)
-	if first != nil {
-		line("options of", "task "+first.ID)
+	line("used", view.UsageText(job.CPUSeconds, job.PeakMemory))
+	line("speculated", extraWorkText(job))
+	showWorkers(job, line)
+	if firstTask != nil {
+		line("options of", "task "+firstTask.ID)
 	}
-	for _, l := range taskopts.Of(first).Lines() {
-		line("  "+l.Name, l.Text)
+	for _, option := range taskopts.Of(firstTask).Lines() {
+		line("  "+option.Name, option.Text)
 	}
 }
 
@@ -305,52 +315,53 @@ func (a *actions) jobWaitCommand() *cli.Command {
 }
 
 func (a *actions) runJobWait(ctx context.Context, conn *connect.Connection, id string, asJSON bool) error {
-	j, err := conn.JobHandle(id).Get(ctx)
+	job, err := conn.JobHandle(id).Get(ctx)
 	if err != nil {
 		return err
 	}
 	// A local farm holds (pauses) the jobs of earlier commands when it starts.
-	if err := a.farm.ContinueHeld(ctx, conn.Client, j); err != nil {
+	if err := a.farm.ContinueHeld(ctx, conn.Client, job); err != nil {
 		return err
 	}
-	if j.State == "open" { // the job has not received the end of its input
-		a.noteIncomplete(j)
+	if job.State == "open" { // the job has not received the end of its input
+		a.tellIncomplete(job)
 	}
 	watch := a.watchJob(ctx, conn, id)
 	defer watch.stop()
-	bar := a.showProgress(watch, (&jobProgress{watch: watch, begun: time.Now()}).line)
+	progress := &jobProgress{watch: watch, begun: time.Now()}
+	bar := a.showProgress(watch, progress.line)
 	defer bar.End()
-	j, err = conn.JobHandle(id).Wait(ctx)
+	job, err = conn.JobHandle(id).Wait(ctx)
 	bar.End()
 	if err != nil {
 		work.ReportWorkContinues(ctx, a.io, "job "+id, "farm job wait "+id)
 		return err
 	}
-	a.tellDiscarded(j)
-	a.tellFoldOrder(j)
+	a.tellDiscarded(job)
+	a.tellFoldOrder(job)
 	a.warnOfChangedFile(ctx, conn, id)
-	a.tellOfWorkers(ctx, conn, id, byRetrying)
+	a.tellOfWorkers(ctx, conn, id, adviceToRetry)
 	a.tellStored(ctx, conn, id)
 	if asJSON {
-		if err := a.io.PrintJSON(view.Job(j)); err != nil {
+		if err := a.io.PrintJSON(view.Job(job)); err != nil {
 			return err
 		}
-		return a.jobError(ctx, conn, j, false)
+		return a.jobError(ctx, conn, job, false /* tell */)
 	}
-	if err := a.jobError(ctx, conn, j, true); err != nil {
+	if err := a.jobError(ctx, conn, job, true /* tell */); err != nil {
 		return err
 	}
-	if j.KeepFiles && showsFiles(ctx, conn, j.ID) {
-		a.tellKept(j.ID, false)
+	if job.KeepFiles && hasCreatedFiles(ctx, conn, job.ID) {
+		a.tellKept(job.ID, false /* hasFailures */)
 	}
-	if j.LastFold == "" {
+	if job.LastFold == "" {
 		return nil
 	}
-	fold, err := conn.Map(tasks.Map{ID: j.ID}, nil).Fold(ctx)
+	fold, err := conn.Map(tasks.Map{ID: job.ID}, nil).Fold(ctx)
 	if err != nil {
 		return err
 	}
-	return a.showFold(fold, false)
+	return a.showFold(fold, false /* asJSON */)
 }
 
 // tellFoldOrder warns if the fold of a job has not kept the order of the inputs.
@@ -360,60 +371,62 @@ func (a *actions) tellFoldOrder(j *tasks.Job) {
 	}
 }
 
-// jobError returns nil for a successful job, and otherwise an error. If tell is true, it also
-// prints the error of the first failed task. If not, the error is silent: it only sets the exit
+// jobError returns nil for a successful job, and otherwise an error. With tell, it also prints the
+// error of the first failed task. Without tell, the returned error is silent: it only sets the exit
 // code.
-func (a *actions) jobError(ctx context.Context, conn *connect.Connection, j *tasks.Job, tell bool) error {
-	if j.State == "succeeded" {
+func (a *actions) jobError(ctx context.Context, conn *connect.Connection, job *tasks.Job, tell bool) error {
+	if job.State == "succeeded" {
 		return nil
 	}
 	// Disturbed says why the total of the fold is wrong, for example because another job has
 	// changed its variables. Such a job fails even if none of its tasks has failed.
-	if j.Disturbed != "" && j.State == "failed" && j.Failed+j.FoldFailed == 0 {
-		return j.FoldError()
+	if job.Disturbed != "" && job.State == "failed" && job.Failed+job.FoldFailed == 0 {
+		return job.FoldError()
 	}
-	counts := fmt.Sprintf("%d of %d tasks succeeded", j.Succeeded, j.Total)
-	if n := int(j.FoldFailed - j.FoldCancelled); n > 0 {
+	counts := fmt.Sprintf("%d of %d tasks succeeded", job.Succeeded, job.Total)
+	if n := int(job.FoldFailed - job.FoldCancelled); n > 0 {
 		counts += fmt.Sprintf(", %d %s failed", n, present.Noun(n, "fold"))
 	}
-	if j.Skipped > 0 {
-		counts += fmt.Sprintf(", %d %s skipped", j.Skipped, present.Noun(int(j.Skipped), "input"))
+	if job.Skipped > 0 {
+		counts += fmt.Sprintf(", %d %s skipped", job.Skipped, present.Noun(int(job.Skipped), "input"))
 	}
-	if j.Incomplete == "" && j.Skipped == 0 { // otherwise a later message gives the advice
-		counts += fmt.Sprintf(`; "farm job failures %s" lists what is missing, and "farm job retry %[1]s" runs it again`, j.ID)
+	if job.Incomplete == "" && job.Skipped == 0 { // otherwise a later message gives the advice
+		counts += fmt.Sprintf(`; "farm job failures %s" lists what is missing, and "farm job retry %[1]s" runs it again`, job.ID)
 	}
-	err := fmt.Errorf("job %s %s: %s", j.ID, j.State, counts)
-	if j.Stopped != "" && (j.Skipped == 0 || j.FailedTasks() > 0) {
-		a.io.Message("%s", j.Stopped)
+	err := fmt.Errorf("job %s %s: %s", job.ID, job.State, counts)
+	onlySkipped := job.Skipped > 0 && job.FailedTasks() == 0
+	if job.Stopped != "" && !onlySkipped { // Stopped says why the job has ended early
+		a.io.Message("%s", job.Stopped)
 	}
-	a.noteIncomplete(j)
-	if j.Disturbed != "" {
-		a.io.Message("%s", warning.WithRerunWarning(j.Disturbed))
+	a.tellIncomplete(job)
+	if job.Disturbed != "" {
+		a.io.Message("%s", warning.WithRerunWarning(job.Disturbed))
 	}
 	if !tell {
 		return fmt.Errorf("%w (%w)", cmdline.ErrSilent, err)
 	}
-	if j.Skipped == 0 {
-		a.tellFailure(ctx, conn, j.FirstError)
+	if job.Skipped == 0 {
+		a.tellFailure(ctx, conn, job.FirstError)
 		return err
 	}
-	a.tellFailure(ctx, conn, firstFailure(ctx, conn, j))
-	skipped := firstInputError(ctx, conn, j.ID, isSkip)
+	// The cause of a skipped input is in an earlier stage, and becomes the error of the command.
+	a.tellFailure(ctx, conn, firstFailedTaskID(ctx, conn, job))
+	skipped := firstInputError(ctx, conn, job.ID, isSkip)
 	if skipped == nil { // a retry has begun meanwhile
 		return err
 	}
 	a.io.Message("%v", err)
-	return skippedError(ctx, conn, j.ID, skipped.Position)
+	return skippedError(ctx, conn, job.ID, skipped.Position)
 }
 
 // tellFailure prints the error of a task, unless its ID is empty.
-func (a *actions) tellFailure(ctx context.Context, conn *connect.Connection, task string) {
-	if task == "" {
+func (a *actions) tellFailure(ctx context.Context, conn *connect.Connection, taskID string) {
+	if taskID == "" {
 		return
 	}
-	if i, err := conn.Get(ctx, task); err == nil && i.Error != nil {
-		a.io.Message("task %s:", i.ID)
-		work.PrintFailure(a.io, work.Source{Name: "program"}, i.Error, "  ")
+	if info, err := conn.Get(ctx, taskID); err == nil && info.Error != nil {
+		a.io.Message("task %s:", info.ID)
+		work.PrintFailure(a.io, work.Source{Name: "program"}, info.Error, "  ")
 	}
 }
 
@@ -437,7 +450,7 @@ func (a *actions) jobCancelCommand() *cli.Command {
 				if err != nil {
 					return nil, err
 				}
-				return func() error { return a.io.PrintObject(c.Bool("json"), view.Job(j), func() { a.noteIncomplete(j) }) }, nil
+				return func() error { return a.io.PrintObject(c.Bool("json"), view.Job(j), func() { a.tellIncomplete(j) }) }, nil
 			})
 		}),
 	}

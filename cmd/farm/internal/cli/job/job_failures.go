@@ -30,56 +30,59 @@ func (a *actions) jobFailuresCommand() *cli.Command {
 	}
 }
 
+// runJobFailures lists the failed inputs of a job. It prints JSON at once, but collects the rows of
+// a table in order to sort them.
 func (a *actions) runJobFailures(ctx context.Context, conn *connect.Connection, id string, asJSON bool) error {
 	var failed, cancelled []failureRow
-	var lost error // farm no longer keeps some failed tasks; that must not hide the others
-	defer a.noteJobEnd(ctx, conn, id)
-	for f, err := range conn.JobHandle(id).Failures(ctx) {
+	var expiredErr error // farm no longer keeps some failed tasks; the others are still listed
+	defer a.tellIfIncomplete(ctx, conn, id)
+	for failure, err := range conn.JobHandle(id).Failures(ctx) {
 		switch {
-		case errors.Is(err, tasks.ErrIncomplete): // always comes last; noteJobEnd reports it
+		case errors.Is(err, tasks.ErrIncomplete): // always comes last; tellIfIncomplete reports it
+			continue
 		case errors.Is(err, tasks.ErrNotFound) && len(failed)+len(cancelled) > 0:
-			lost = err
+			expiredErr = err
 		case err != nil:
 			return err
 		case asJSON:
-			if err := a.io.PrintJSON(view.Failure(f)); err != nil {
+			if err := a.io.PrintJSON(view.Failure(failure)); err != nil {
 				return err
 			}
-		case errors.Is(f, tasks.ErrCancelled):
-			cancelled = append(cancelled, a.failureRow(f))
+		case errors.Is(failure, tasks.ErrCancelled):
+			cancelled = append(cancelled, a.failureRow(failure))
 		default:
-			failed = append(failed, a.failureRow(f))
+			failed = append(failed, a.failureRow(failure))
 		}
 	}
 	if !asJSON {
 		a.printFailures(failed, cancelled)
 	}
-	return lost
+	return expiredErr
 }
 
 // failureRow is a row of "farm job failures".
 type failureRow struct {
-	position                  uint64
+	position                  uint64 // only for sorting
 	input, value, cause, task string
 }
 
-func (a *actions) failureRow(f *tasks.InputError) failureRow {
-	input := fmt.Sprint(f.Position)
-	position := f.Position
+func (a *actions) failureRow(failure *tasks.InputError) failureRow {
+	input := fmt.Sprint(failure.Position)
+	position := failure.Position
 	switch {
-	case f.Fold:
+	case failure.Fold:
 		input = "fold"
-	case f.Joined:
+	case failure.Joined: // a task that a task of the job has submitted
 		input, position = "joined", math.MaxUint64 // after the inputs
 	}
-	cause, lastLine := warning.SplitStandardError(f.Err.Error())
+	cause, lastLine := warning.SplitStandardError(failure.Err.Error())
 	if a.io.Width == 0 { // no terminal, so the table does not cut its cells
 		cause = shortenText(cause)
 	}
 	if lastLine != "" {
 		cause += ": " + shortenText(lastLine)
 	}
-	return failureRow{position, input, shortenText(string(f.Input)), cause, f.Task}
+	return failureRow{position: position, input: input, value: shortenText(string(failure.Input)), cause: cause, task: failure.Task}
 }
 
 // printFailures prints the table. One failure can cancel thousands of inputs, which must not hide
@@ -92,14 +95,30 @@ func (a *actions) printFailures(failed, cancelled []failureRow) {
 	if !a.io.OutTerm {
 		rows = slices.Concat(failed, cancelled)
 	}
-	t := a.io.Table("INPUT", "VALUE", "ERROR", "TASK").KeepReadable("ERROR")
+	table := a.io.Table("INPUT", "VALUE", "ERROR", "TASK").KeepReadable("ERROR")
 	for _, r := range rows {
-		t.Row(r.input, r.value, r.cause, r.task)
+		table.Row(r.input, r.value, r.cause, r.task)
 	}
 	if len(rows) > 0 || !a.io.OutTerm {
-		t.Print()
+		table.Print()
 	}
 	if n := len(cancelled); n > 0 && a.io.OutTerm {
 		a.io.Message("not shown: %d cancelled %s; --json lists all", n, present.Noun(n, "input"))
 	}
 }
+
+// firstInputError returns the first failure of a job that satisfies matches, or nil.
+func firstInputError(ctx context.Context, conn *connect.Connection, jobID string, matches func(error) bool) *tasks.InputError {
+	for failure, err := range conn.JobHandle(jobID).Failures(ctx) {
+		if err == nil && matches(failure) {
+			return failure
+		}
+	}
+	return nil
+}
+
+// isSkip reports whether an input was skipped, because an earlier stage has no result for it.
+func isSkip(err error) bool { return errors.Is(err, tasks.ErrSkipped) }
+
+// isOwnFailure reports whether an input has failed itself, and was neither skipped nor cancelled.
+func isOwnFailure(err error) bool { return !isSkip(err) && !errors.Is(err, tasks.ErrCancelled) }

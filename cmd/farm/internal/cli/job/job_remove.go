@@ -59,12 +59,13 @@ func jobRemovals(ctx context.Context, conn *connect.Connection, ids []string, ca
 // A stage counts only if it is newer than the job, because the ID of a removed job can be used
 // again.
 func laterStagesAmong(ctx context.Context, conn *connect.Connection, ids []string) map[string][]string {
-	jobs, later := map[string]*tasks.Job{}, map[string][]string{}
+	jobs := map[string]*tasks.Job{}
 	for _, id := range ids {
 		if j, err := conn.JobHandle(id).Get(ctx); err == nil { // otherwise it is gone, or its removal has the same error
 			jobs[id] = j
 		}
 	}
+	later := map[string][]string{}
 	for id, j := range jobs {
 		from, fromAll, after := j.Earlier()
 		for _, name := range slices.Concat(from, fromAll, after) {
@@ -76,6 +77,8 @@ func laterStagesAmong(ctx context.Context, conn *connect.Connection, ids []strin
 	return later
 }
 
+// removeJob removes a job. The farm refuses to remove an unfinished job, so with cancel, removeJob
+// cancels such a job, waits for its end, and tries again.
 func removeJob(ctx context.Context, conn *connect.Connection, id string, cancel bool) error {
 	err := conn.RemoveJob(ctx, id)
 	if !errors.Is(err, tasks.ErrConflict) {

@@ -30,90 +30,91 @@ type resultsOptions struct {
 }
 
 func (a *actions) jobResultsCommand() *cli.Command {
-	var o resultsOptions
+	var opts resultsOptions
 	return &cli.Command{
 		Name: "results", Usage: "print the results of a job, in the order of its inputs", UsageText: "farm job results [flags] ID",
 		Description: "Print one JSON value per line, or the output of each command, and wait for missing results. You can repeat the command while farm keeps the " +
 			"tasks of the job. It ends at the first failed input with exit code 1, unless you set --max-failures. It also fails " +
 			"if the job has not received the end of its input. Ctrl-C ends the command, not the job.\n\n" +
 			"--out-dir writes the files that the inputs have created.",
-		Flags: append(cmdline.AddrFlags(o.flags()...),
-			&cli.BoolFlag{Name: "tag", Usage: "for commands: put the input and a tab before each line of their output", Destination: &o.tag},
-			&cli.BoolFlag{Name: "stderr", Usage: "also print the standard error of each task, to standard error", Destination: &o.stderr},
-			&cli.IntFlag{Name: "max-failures", Usage: "continue after up to `N` failed inputs, which are null in JSON and missing in the plain output of commands; -1 means that any number may fail (default: 0)", Destination: &o.maxFailures}),
+		Flags: append(cmdline.AddrFlags(opts.flags()...),
+			&cli.BoolFlag{Name: "tag", Usage: "for commands: put the input and a tab before each line of their output", Destination: &opts.tag},
+			&cli.BoolFlag{Name: "stderr", Usage: "also print the standard error of each task, to standard error", Destination: &opts.stderr},
+			&cli.IntFlag{Name: "max-failures", Usage: "continue after up to `N` failed inputs, which are null in JSON and missing in the plain output of commands; -1 means that any number may fail (default: 0)", Destination: &opts.maxFailures}),
 		Action: a.farm.Action(1, 1, func(ctx context.Context, conn *connect.Connection, _ *cli.Context, args []string) error {
-			if err := a.fitResults(ctx, conn, args[0], &o); err != nil {
+			if err := a.completeResultsOptions(ctx, conn, args[0], &opts); err != nil {
 				return err
 			}
-			return a.runJobResults(ctx, conn, args[0], &o)
+			return a.runJobResults(ctx, conn, args[0], &opts)
 		}),
 	}
 }
 
-// fitResults checks the options against a job, and completes them for its kind of work. If the job
-// is held (paused since a local farm has started), it lets the job continue.
-func (a *actions) fitResults(ctx context.Context, conn *connect.Connection, id string, o *resultsOptions) error {
-	j, err := conn.JobHandle(id).Get(ctx)
+// completeResultsOptions checks the options against a job, and completes them for its kind of work.
+// If the job is held (paused since a local farm has started), it lets the job continue.
+func (a *actions) completeResultsOptions(ctx context.Context, conn *connect.Connection, id string, opts *resultsOptions) error {
+	job, err := conn.JobHandle(id).Get(ctx)
 	switch {
 	case err != nil:
 		return err
-	case o.outDir != "" && !j.KeepFiles:
+	case opts.outDir != "" && !job.KeepFiles:
 		return usage.Errorf("job results: job %s keeps no files", id)
-	case o.tag && j.Kind != string(kinds.Command):
+	case opts.tag && job.Kind != string(kinds.Command):
 		return usage.Errorf("job results: --tag is for the output of commands; for job %s use --with-inputs", id)
 	}
-	o.mayBeJoined = j.Kind == string(kinds.Program)
-	o.hasFiles = j.Kind == string(kinds.Program) || j.Kind == string(kinds.Command)
-	if j.Kind == string(kinds.Command) {
-		o.display = a.commandDisplay(o.tag)
+	opts.mayHaveJoinedTasks = job.Kind == string(kinds.Program)
+	opts.hasFiles = job.Kind == string(kinds.Program) || job.Kind == string(kinds.Command)
+	if job.Kind == string(kinds.Command) {
+		opts.display = a.commandDisplay(opts.tag)
 	}
-	if o.stderr { // the hook stderr also covers failed inputs, unlike the hook each
-		o.display.each = nil
-		o.display.stderr = func(r tasks.InputResult) { a.printStderr(r, o.tag) }
+	if opts.stderr { // unlike afterSuccess, the hook stderr also covers failed inputs
+		opts.display.afterSuccess = nil
+		opts.display.stderr = func(r tasks.InputResult) { a.printStderr(r, opts.tag) }
 	}
-	if err := a.fitTypes(ctx, conn, j, o); err != nil {
+	if err := a.loadSignature(ctx, conn, job, opts); err != nil {
 		return err
 	}
-	if err := work.CheckOutDir(o.outDir); err != nil {
+	if err := work.CheckOutDir(opts.outDir); err != nil {
 		return err
 	}
-	return a.farm.ContinueHeld(ctx, conn.Client, j)
+	return a.farm.ContinueHeld(ctx, conn.Client, job)
 }
 
-// fitTypes sets the signature and the parameter names of the job's function in o, from which a
-// table takes its columns.
-func (a *actions) fitTypes(ctx context.Context, conn *connect.Connection, j *tasks.Job, o *resultsOptions) (err error) {
-	output, _ := records.OutputOf(o.out) // openResults reports a wrong name
-	isCell := j.Kind == "" || j.Kind == string(kinds.Cell)
-	if isCell && (o.withInputs || output.IsTable()) {
-		if o.signature, err = signatureOf(ctx, conn, j.ID); err != nil {
+// loadSignature sets the signature and the parameter names of the job's function in opts, from
+// which a table takes its columns.
+func (a *actions) loadSignature(ctx context.Context, conn *connect.Connection, job *tasks.Job, opts *resultsOptions) (err error) {
+	output, _ := records.OutputOf(opts.out) // openResults reports a wrong name
+	isCell := job.Kind == "" || job.Kind == string(kinds.Cell)
+	if isCell && (opts.withInputs || output.IsTable()) {
+		if opts.signature, err = signatureOf(ctx, conn, job.ID); err != nil {
 			return err
 		}
 	}
-	from, fromAll, _ := j.Earlier()
-	o.getsProducts = len(from)+len(fromAll) > 0
+	from, fromAll, _ := job.Earlier()
+	opts.getsProducts = len(from)+len(fromAll) > 0
 	switch {
-	case o.getsProducts: // the parameters get earlier results, so they do not name the inputs
-	case j.Parameters != "":
-		o.parameters = strings.Split(j.Parameters, ",")
-	case o.signature != nil && o.signature.Params().Len() > 1:
+	case opts.getsProducts: // the parameters get earlier results, so they do not name the inputs
+	case job.Parameters != "":
+		opts.parameters = strings.Split(job.Parameters, ",")
+	case opts.signature != nil && opts.signature.Params().Len() > 1:
 		// As in "farm map", only several parameters give names to an input.
-		o.parameters = records.Parameters(o.signature).Names()
+		opts.parameters = records.Parameters(opts.signature).Names()
 	}
-	if j.Kind == string(kinds.Program) && (output.Format == records.Parquet || output.Format == records.XLSX) {
+	if job.Kind == string(kinds.Program) && (output.Format == records.Parquet || output.Format == records.XLSX) {
 		a.io.Message("the farm does not keep the types of a program, so the columns of %s get the types of their values; "+
-			"for the declared types, repeat the command \"farm map\" with --id %s and --out", o.out, j.ID)
+			"for the declared types, repeat the command \"farm map\" with --id %s and --out", opts.out, job.ID)
 	}
 	return nil
 }
 
-// signatureOf returns the signature of the function of a job of a cell, or nil if it is unknown.
-func signatureOf(ctx context.Context, conn *connect.Connection, job string) (*types.Signature, error) {
-	first, err := conn.MapOptions(ctx, job)
-	if first == nil {
+// signatureOf returns the signature of the function that a job calls in its cell, or nil if it is
+// unknown.
+func signatureOf(ctx context.Context, conn *connect.Connection, jobID string) (*types.Signature, error) {
+	firstTask, err := conn.MapOptions(ctx, jobID)
+	if firstTask == nil {
 		return nil, err
 	}
-	in, err := conn.TaskInput(ctx, first.ID)
+	in, err := conn.TaskInput(ctx, firstTask.ID)
 	if err != nil {
 		return nil, err
 	}
@@ -121,20 +122,21 @@ func signatureOf(ctx context.Context, conn *connect.Connection, job string) (*ty
 	return sig, nil
 }
 
-func (a *actions) runJobResults(ctx context.Context, conn *connect.Connection, id string, o *resultsOptions) error {
-	results, err := a.openResults(o.outOptions, 0)
+// runJobResults writes the results of a job as they arrive, and then reports its failures.
+func (a *actions) runJobResults(ctx context.Context, conn *connect.Connection, id string, opts *resultsOptions) error {
+	results, err := a.openResults(opts.outOptions, 0) // the number of results is unknown
 	if err != nil {
 		return err
 	}
 	defer results.discard()
 	endBar := func() {}
-	if o.outDir != "" {
+	if opts.outDir != "" {
 		watch := a.watchJob(ctx, conn, id)
 		defer watch.stop()
 		progress := &jobProgress{watch: watch, begun: time.Now()}
 		endBar = a.showProgress(watch, func() string { return progress.line() + work.TransferText(conn.Transfers()) }).End
 	}
-	failed, err := results.addAll(conn.JobResultsWith(ctx, id, o.resultOptions()), o.maxFailures)
+	failed, err := results.addAll(conn.JobResultsWith(ctx, id, opts.resultOptions()), opts.maxFailures)
 	endBar()
 	a.tellKeptFiles(ctx, conn, id, results)
 	if err == nil {
@@ -143,42 +145,49 @@ func (a *actions) runJobResults(ctx context.Context, conn *connect.Connection, i
 	if err != nil {
 		work.ReportWorkContinues(ctx, a.io, "job "+id, "farm job results "+id)
 		if input, ok := errors.AsType[*tasks.InputError](err); ok {
-			all := "all, with null for each failed input"
-			switch {
-			case results.plain:
-				all = "the output of all successful inputs"
-			case results.withInputs:
-				all = "all, with the error beside each failed input"
+			a.tellResultsEnd(results, input)
+			if opts.outDir != "" {
+				work.TellSavedUntil(a.io, conn, opts.outDir, id, input.Position)
 			}
-			end := "has failed"
-			if errors.Is(input, tasks.ErrCancelled) {
-				end, all = "was cancelled", strings.Replace(all, "failed", "failed or cancelled", 1)
-			}
-			if errors.Is(input, tasks.ErrSkipped) {
-				end, all = "was skipped", strings.Replace(all, "failed", "failed or skipped", 1)
-			}
-			a.io.Message("the results end at %s, which %s; --max-failures -1 prints %s", warning.InputName(input.Position), end, all)
-			if o.outDir != "" {
-				work.TellSavedUntil(a.io, conn, o.outDir, id, input.Position)
-			}
-			a.noteJobEnd(ctx, conn, id)
+			a.tellIfIncomplete(ctx, conn, id)
 			if errors.Is(input, tasks.ErrSkipped) {
 				return skippedError(ctx, conn, id, input.Position)
 			}
-			if o.display.failure != nil {
-				o.display.failure(input)
+			if opts.display.failure != nil {
+				opts.display.failure(input)
 				return fmt.Errorf("%w (%w)", cmdline.ErrSilent, err)
 			}
 		}
 		return work.TaskEnd(a.io, work.Source{Name: "program"}, nil, err, "")
 	}
 	a.warnOfChangedFile(ctx, conn, id)
-	if o.outDir != "" {
-		work.TellSaved(a.io, conn, o.outDir)
+	if opts.outDir != "" {
+		work.TellSaved(a.io, conn, opts.outDir)
 		a.tellStored(ctx, conn, id)
 	}
 	if failed > 0 {
-		err = a.withFirstCause(ctx, conn, id, results, results.failedInputsError(id, failed, o.hasFiles))
+		err = a.withFirstCause(ctx, conn, id, results, results.failedInputsError(id, failed, opts.hasFiles))
 	}
 	return results.endError(id, err)
+}
+
+// tellResultsEnd names the input at which the results have ended, and says how to get the others.
+func (a *actions) tellResultsEnd(results *resultFile, input *tasks.InputError) {
+	fullOutput := "all, with null for each failed input"
+	switch {
+	case results.plainText:
+		fullOutput = "the output of all successful inputs"
+	case results.withInputs:
+		fullOutput = "all, with the error beside each failed input"
+	}
+	fate := "has failed"
+	if errors.Is(input, tasks.ErrCancelled) {
+		fate = "was cancelled"
+		fullOutput = strings.Replace(fullOutput, "failed", "failed or cancelled", 1)
+	}
+	if errors.Is(input, tasks.ErrSkipped) {
+		fate = "was skipped"
+		fullOutput = strings.Replace(fullOutput, "failed", "failed or skipped", 1)
+	}
+	a.io.Message("the results end at %s, which %s; --max-failures -1 prints %s", warning.InputName(input.Position), fate, fullOutput)
 }

@@ -18,104 +18,111 @@ import (
 	"farm/tasks"
 )
 
-// launch starts the job that o.Map describes. Unless o.detach is set, it also writes the results
-// and waits for the end. src is the cell of the job, or has only the name of its work. The caller
-// has checked it.
-func (a *actions) launch(ctx context.Context, o *jobOptions, src work.Source) error {
+// launch starts the job that opts.Map describes. Unless opts.detach is set, it also writes the
+// results and waits for the end. src is the job's cell, which the caller has checked. For work
+// without a cell, src has only a name for messages.
+func (a *actions) launch(ctx context.Context, opts *jobOptions, src work.Source) error {
 	// AfterCheck tells package tasks not to check the code and the inputs a second time.
-	ctx = records.WithSignature(taskopts.AfterCheck(ctx), o.signature)
-	return untilHangup(ctx, func(ctx context.Context) error { return a.runJob(ctx, o, src) })
+	ctx = records.WithSignature(taskopts.AfterCheck(ctx), opts.signature)
+	return untilHangup(ctx, func(ctx context.Context) error { return a.runJob(ctx, opts, src) })
 }
 
 // runJob carries out a job from top to bottom: it opens the inputs and the output, connects,
 // checks, starts any remote workers, submits the inputs, and reports the outcome.
-func (a *actions) runJob(ctx context.Context, o *jobOptions, src work.Source) (err error) {
-	reading, stop := context.WithCancel(ctx)
-	defer stop()
-	o.stopReading = stop
-	in, err := o.openInputs(reading)
+func (a *actions) runJob(ctx context.Context, opts *jobOptions, src work.Source) (err error) {
+	readCtx, stopReading := context.WithCancel(ctx)
+	defer stopReading()
+	opts.stopReading = stopReading
+	inputs, err := opts.openInputs(readCtx)
 	if err != nil {
 		return err
 	}
-	defer o.rows.close()
-	if err := o.addFiles(in); err != nil {
+	defer opts.rows.close()
+	if err := opts.addFiles(inputs); err != nil {
 		return err
 	}
-	results := a.noResults(o.outOptions)
-	if o.printsResults() {
-		if results, err = a.openResults(o.outOptions, in.Total); err != nil {
+	results := a.noResults(opts.outOptions)
+	if opts.printsResults() {
+		if results, err = a.openResults(opts.outOptions, inputs.Total); err != nil {
 			return err
 		}
 	}
 	defer results.discard()
-	ctx = o.withOwnFiles(ctx, results.file)
+	ctx = opts.withClientFiles(ctx, results.file)
 
-	conn, err := a.connectFor(ctx, o)
+	conn, err := a.connectFor(ctx, opts)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
-	defer func() { a.leaveEarlierJobs(ctx, conn, o, err) }()
+	defer func() { a.leaveEarlierJobs(ctx, conn, opts, err) }()
 	// The next command of the pipe has ended, for example because of a misspelt flag. The user will
 	// repeat the pipe, so a job from this run would compute all inputs a second time.
-	if o.detach && a.farm.IsUnread() {
-		return usage.Errorf("%s: the next command of the pipe has ended, so this one submits no job", o.verb)
+	if opts.detach && a.farm.IsUnread() {
+		return usage.Errorf("%s: the next command of the pipe has ended, so this one submits no job", opts.verb)
 	}
-	if err := a.checkAtFarm(ctx, conn, o, src, &in); err != nil {
+	if err := a.checkAtFarm(ctx, conn, opts, src, &inputs); err != nil {
 		return err
 	}
-	a.tellOfIdleSpeculation(&o.Map)
-	if len(o.hosts) > 0 {
-		fleet, err := a.startHosts(ctx, conn, o)
+	a.tellIfNoSpeculation(&opts.Map)
+
+	// Start the workers of --ssh first, because a program is built for the existing workers.
+	if len(opts.hosts) > 0 {
+		fleet, err := a.startHosts(ctx, conn, opts)
 		if err != nil {
 			return err
 		}
 		defer fleet.Close()
 	}
-	if o.folder != nil {
-		if o.Program, err = o.folder.Build(ctx, a.io, conn); err != nil {
+	if opts.folder != nil {
+		if opts.Program, err = opts.folder.Build(ctx, a.io, conn); err != nil {
 			return err
 		}
 	}
-	if in.Lines, err = a.joinRunning(ctx, conn, o, in.Lines); err != nil {
+	if inputs.Lines, err = a.adoptUnfinishedJob(ctx, conn, opts, inputs.Lines); err != nil {
 		return err
 	}
-	if err := o.labelAllocations(ctx, conn); err != nil {
+	if err := opts.labelAllocations(ctx, conn); err != nil {
 		return err
 	}
-	run, err := o.prepare(ctx, conn, a.checkVariables(conn, o, a.tellOfSharing(o, in.Lines)), in.Total)
+	// These two wrappers give their warnings while the map reads its inputs.
+	lines := a.warnOfSharedAllocation(opts, inputs.Lines)
+	lines = a.checkVariables(conn, opts, lines)
+	run, err := opts.newMapRun(ctx, conn, lines, inputs.Total)
 	if err != nil {
 		return err
 	}
-	if o.slurm.Used {
-		if ctx, err = a.startAllocations(ctx, conn, o, run.ID, in.Total); err != nil {
+	if opts.slurm.Used {
+		if ctx, err = a.startAllocations(ctx, conn, opts, run.ID, inputs.Total); err != nil {
 			return err
 		}
 		defer a.fleet.Close()
-		defer a.watchSharedWorkers(ctx, conn, o, sharingPause)()
-	} else if err := work.CheckLocalFarm(ctx, conn, o.kind()); err != nil {
+		stopWatching := a.watchSharedWorkers(ctx, conn, opts, sharedWorkersInterval)
+		defer stopWatching()
+	} else if err := work.CheckLocalFarm(ctx, conn, opts.kind()); err != nil {
 		return err
 	}
 
-	a.raiseKeptRetries(ctx, conn, o)
-	a.adviseBefore(ctx, conn, o, in.Total)
-	if o.detach {
-		err = a.submitMap(ctx, conn, src, run, in.Total, o)
+	a.raiseKeptRetries(ctx, conn, opts)
+	a.adviseBefore(ctx, conn, opts, inputs.Total)
+	if opts.detach {
+		err = a.submitMap(ctx, conn, src, run, inputs.Total, opts)
 	} else {
-		err = a.completeMap(ctx, conn, src, run, results, in.Total, o)
+		err = a.runMapToEnd(ctx, conn, src, run, results, inputs.Total, opts)
 	}
-	a.adviseAfter(ctx, conn, o, run, results)
-	if !o.detach && !errors.Is(err, tasks.ErrUnavailable) {
+	a.adviseAfter(ctx, conn, opts, run, results)
+	if !opts.detach && !errors.Is(err, tasks.ErrUnavailable) {
 		a.tellStored(ctx, conn, run.ID)
 	}
-	if o.isFollowed {
+	if opts.isFollowed {
 		a.farm.PassOn(ctx, conn) // the next command of the pipe takes over a local farm
 	}
 	return results.endError(run.ID, err)
 }
 
-// prepare returns the map, and compares its inputs with an existing job if possible.
-func (o *jobOptions) prepare(ctx context.Context, conn *connect.Connection, inputs iter.Seq2[json.RawMessage, error], total int64) (*tasks.MapRun, error) {
+// newMapRun returns the handle with which package tasks runs the job. With --id, it first compares
+// the inputs with those of the existing job, if they can be read twice.
+func (o *jobOptions) newMapRun(ctx context.Context, conn *connect.Connection, inputs iter.Seq2[json.RawMessage, error], total int64) (*tasks.MapRun, error) {
 	spec := o.Map
 	spec.ID = cmp.Or(o.ID, o.newID)
 	run := conn.Map(spec, inputs)
@@ -138,36 +145,37 @@ func (o *jobOptions) mayEditInputs() bool {
 }
 
 // connectFor connects to the farm of a job.
-func (a *actions) connectFor(ctx context.Context, o *jobOptions) (*connect.Connection, error) {
-	// The user gets no notice that the jobs in Subjects are held.
-	a.farm.Subjects = append(a.farm.Subjects, o.earlierJobs()...)
-	if !o.hasFleet() { // with a fleet, -j also counts the slots of the remote workers
-		a.farm.LeastSlots = o.Concurrency
+func (a *actions) connectFor(ctx context.Context, opts *jobOptions) (*connect.Connection, error) {
+	// A local farm pauses the jobs of earlier commands when it starts, and names them unless they
+	// are in Subjects. checkStage lets these jobs continue.
+	a.farm.Subjects = append(a.farm.Subjects, opts.earlierJobs()...)
+	if !opts.hasFleet() { // with a fleet, -j also counts the slots of the remote workers
+		a.farm.LeastSlots = opts.Concurrency
 	}
-	a.farm.AsksForResources = o.asksForResources()
-	a.farm.NoSandbox = o.noSandbox && !o.slurm.Used
-	conn, err := a.farm.Connect(ctx, o.addr)
+	a.farm.AsksForResources = opts.asksForResources()
+	a.farm.NoSandbox = opts.noSandbox && !opts.slurm.Used
+	conn, err := a.farm.Connect(ctx, opts.addr)
 	if err != nil {
 		return nil, err
 	}
-	if o.noSandbox && !o.hasFleet() && !conn.StartedFarm() {
+	if opts.noSandbox && !opts.hasFleet() && !conn.StartedFarm() {
 		conn.Close()
-		return nil, usage.Errorf(`%s: --no-sandbox applies to the workers that this command starts, but the farm runs already; give the flag to "farm dev" or "farm worker"`, o.verb)
+		return nil, usage.Errorf(`%s: --no-sandbox applies to the workers that this command starts, but the farm runs already; give the flag to "farm dev" or "farm worker"`, opts.verb)
 	}
 	return conn, nil
 }
 
 // checkAtFarm makes the checks that need the namespaces or the earlier jobs of a job. It counts the
 // inputs that come from the farm.
-func (a *actions) checkAtFarm(ctx context.Context, conn *connect.Connection, o *jobOptions, src work.Source, in *datafile.Inputs) (err error) {
+func (a *actions) checkAtFarm(ctx context.Context, conn *connect.Connection, opts *jobOptions, src work.Source, in *datafile.Inputs) (err error) {
 	if src.ImportsNamespaces() {
 		err = work.TaskEnd(a.io, src, nil, src.CheckIn(ctx, conn, ""), "")
 	}
 	if err == nil {
-		err = a.checkStage(ctx, conn, o, in)
+		err = a.checkStage(ctx, conn, opts, in)
 	}
-	if err == nil && o.check != nil {
-		err = o.check(ctx, conn)
+	if err == nil && opts.connectedCheck != nil {
+		err = opts.connectedCheck(ctx, conn)
 	}
 	return err
 }

@@ -15,6 +15,9 @@ import (
 	"farm/tasks"
 )
 
+// This file implements -j, the limit of the inputs that run at once. In Map.Concurrency, 0 means
+// that the flag is not set, and "-j 0" becomes the negative tasks.NoLimit.
+
 // limitFlag returns -j, which sets Map.Concurrency.
 func limitFlag(to *int) cli.Flag {
 	return &cli.GenericFlag{Name: "jobs", Aliases: []string{"j"},
@@ -48,21 +51,20 @@ func (v limitValue) String() string {
 
 // tellFewerSlots warns if the workers have too few slots for -j. total is the number of inputs, or
 // 0 if that is not known.
-func (a *actions) tellFewerSlots(ctx context.Context, conn *connect.Connection, o *jobOptions, total int64) {
-	if o.Concurrency == 0 || o.slurm.Used || len(a.expectedHosts()) > 0 {
+func (a *actions) tellFewerSlots(ctx context.Context, conn *connect.Connection, opts *jobOptions, total int64) {
+	if opts.Concurrency == 0 || opts.slurm.Used || len(a.expectedHosts()) > 0 {
 		return
 	}
-	s, err := conn.Status(ctx)
+	status, err := conn.Status(ctx)
 	if err != nil { // the map itself reports a farm that does not answer
 		return
 	}
-	slots := o.slotsOf(s.Workers)
-	reachesLimit := o.Concurrency > 0 && slots >= o.Concurrency
+	slots := opts.slotsOf(status.Workers)
+	reachesLimit := opts.Concurrency > 0 && slots >= opts.Concurrency
 	runsAllInputs := total > 0 && int64(slots) >= total
-	enough := reachesLimit || runsAllInputs
-	if slots > 0 && !enough {
+	if slots > 0 && !reachesLimit && !runsAllInputs {
 		a.io.Message(`-j %d: the workers for this job have only %d %s, and a slot runs one input at a time; --slots of "farm dev" or "farm worker" gives them more`,
-			max(o.Concurrency, 0), slots, present.Noun(slots, "slot"))
+			max(opts.Concurrency, 0), slots, present.Noun(slots, "slot"))
 	}
 }
 
@@ -74,14 +76,15 @@ func (o *jobOptions) asksForResources() bool {
 // slotsOf returns the slots of the workers that can run the job's kind of work.
 func (o *jobOptions) slotsOf(workers []tasks.WorkerStatus) (slots int) {
 	for _, w := range workers {
-		runs := slices.Contains(w.Allows, string(o.kind()))
+		runsKind := slices.Contains(w.Allows, string(o.kind()))
 		switch o.kind() {
 		case kinds.Cell:
-			runs = len(w.Handlers) == 0 // a worker with handlers runs no cells
+			runsKind = len(w.Handlers) == 0 // a worker with handlers runs no cells
 		case kinds.Handler:
-			runs = slices.Contains(w.Handlers, o.Handler)
+			runsKind = slices.Contains(w.Handlers, o.Handler)
 		}
-		if runs && (w.Offers.CPUs > 0 || !o.asksForResources()) {
+		offersResources := w.Offers.CPUs > 0
+		if runsKind && (offersResources || !o.asksForResources()) {
 			slots += w.Slots
 		}
 	}

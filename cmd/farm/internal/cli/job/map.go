@@ -21,7 +21,7 @@ type mapOptions struct {
 }
 
 func (a *actions) mapCommand() *cli.Command {
-	o := mapOptions{jobOptions: a.newJobOptions("map")}
+	opts := mapOptions{jobOptions: a.newJobOptions("map")}
 	c := &cli.Command{
 		Name:      "map",
 		Usage:     "call a Go function or a handler for each input",
@@ -53,25 +53,25 @@ func (a *actions) mapCommand() *cli.Command {
 			"Detaching and continuing: Ctrl-C cancels the job. After any other signal the job continues with the inputs that it has, but it succeeds only " +
 			"after it has received all of them. In both cases the same command with --id continues the job. With --detach the " +
 			"command ends as soon as the farm has all inputs.",
-		Flags: o.flags(append([]cli.Flag{
-			&cli.StringFlag{Name: "call", Usage: "call the function `FUNC` of FILE.go or FOLDER", Destination: &o.Call},
-			&cli.StringFlag{Name: "handler", Usage: "call the handler `NAME` instead of a function", Destination: &o.Handler},
-			&cli.BoolFlag{Name: "strict", Usage: "refuse inputs with fields that the type of the parameter does not have; with --handler, refuse such results in the fold", Destination: &o.Strict},
-			work.EngineFlag(&o.Engine),
-			work.ArgFlag(&o.Args),
-			&cli.IntFlag{Name: "chunk", Usage: "run `N` inputs in one task (default: depends on the time that they take)", Destination: &o.Chunk},
-		}, work.BuildFlags(&o.build)...)...),
+		Flags: opts.flags(append([]cli.Flag{
+			&cli.StringFlag{Name: "call", Usage: "call the function `FUNC` of FILE.go or FOLDER", Destination: &opts.Call},
+			&cli.StringFlag{Name: "handler", Usage: "call the handler `NAME` instead of a function", Destination: &opts.Handler},
+			&cli.BoolFlag{Name: "strict", Usage: "refuse inputs with fields that the type of the parameter does not have; with --handler, refuse such results in the fold", Destination: &opts.Strict},
+			work.EngineFlag(&opts.Engine),
+			work.ArgFlag(&opts.Args),
+			&cli.IntFlag{Name: "chunk", Usage: "run `N` inputs in one task (default: depends on the time that they take)", Destination: &opts.Chunk},
+		}, work.BuildFlags(&opts.build)...)...),
 		Before: refuseExpandedPattern(func(args []string) bool {
 			return len(args) == 1 || work.IsFolder(args[0]) || strings.HasSuffix(args[0], ".go")
 		}),
 		Action: func(c *cli.Context) error {
-			if err := o.read(c); err != nil {
+			if err := opts.read(c); err != nil {
 				return err
 			}
-			if err := o.validate(); err != nil {
+			if err := opts.validate(); err != nil {
 				return err
 			}
-			return a.runMap(c.Context, &o)
+			return a.runMap(c.Context, &opts)
 		},
 	}
 	cmdline.Reword(c.Flags, "memory", "a cell", "a cell or program")
@@ -85,7 +85,8 @@ func (o *mapOptions) read(c *cli.Context) error {
 	}
 	minArgs := 1
 	if o.Handler != "" {
-		minArgs, o.inputs.MaxRecord = 0, tasks.MaxInput
+		minArgs = 0
+		o.inputs.MaxRecord = tasks.MaxInput
 	} else if o.inputs.Preview {
 		minArgs = 0
 	}
@@ -98,7 +99,7 @@ func (o *mapOptions) read(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	o.file = strings.Join(args, "")
+	o.file = strings.Join(args, "") // there is at most one argument
 	return nil
 }
 
@@ -111,7 +112,7 @@ func (o *mapOptions) validate() error {
 		return usage.Errorf("map: --call is needed: it names the function. For a handler, use --handler")
 	case o.Handler != "" && (o.Call != "" || o.Chunk > 1):
 		return usage.Errorf("map: a handler gets one input in each task: --handler has no --call and no --chunk")
-	case o.Handler != "" && o.FoldCall == "" && (o.file != "" || len(o.shared) > 0 || o.Engine != "" || o.Strict):
+	case o.Handler != "" && o.FoldCall == "" && (o.file != "" || len(o.sharedFiles) > 0 || o.Engine != "" || o.Strict):
 		return usage.Errorf("map: with --handler, FILE.go, --file, --engine and --strict are only for --fold; name the inputs with --in")
 	case o.FoldCall != "" && o.file == "":
 		return usage.Errorf("map: --fold needs FILE.go, which declares the function %s", o.FoldCall)
@@ -128,42 +129,43 @@ func (o *mapOptions) validate() error {
 	return o.jobOptions.validate()
 }
 
-// checkKind refuses the options that the kind of the map lacks.
+// checkKind refuses the flags that do not apply to the kind of work: a handler, a cell (FILE.go) or
+// a program (FOLDER).
 func (o *mapOptions) checkKind() error {
-	files := len(o.inputs.sweep.patterns)+len(o.inputs.attached) > 0 || o.outDir != "" || o.KeepFiles || o.Reuse
-	forPrograms := files || len(o.Grants)+len(o.build.Tags)+len(o.build.Archs) > 0
-	const flags = "--files, --attach, --out-dir, --keep-files, --reuse, --use, --tags and --arch"
-	switch folder := work.IsFolder(o.file); {
-	case o.Handler != "" && folder:
+	usesFiles := len(o.inputs.sweep.patterns)+len(o.inputs.attached) > 0 || o.outDir != "" || o.KeepFiles || o.Reuse
+	needsProgram := usesFiles || len(o.Grants)+len(o.build.Tags)+len(o.build.Archs) > 0
+	const programFlags = "--files, --attach, --out-dir, --keep-files, --reuse, --use, --tags and --arch"
+	switch isFolder := work.IsFolder(o.file); {
+	case o.Handler != "" && isFolder:
 		return usage.Errorf("map: %s is a folder, but the fold of a handler is in a file", o.file)
-	case o.Handler != "" && forPrograms:
-		return usage.Errorf("map: a handler runs in its worker's own process: %s are for programs", flags)
-	case !folder && forPrograms:
+	case o.Handler != "" && needsProgram:
+		return usage.Errorf("map: a handler runs in its worker's own process: %s are for programs", programFlags)
+	case !isFolder && needsProgram:
 		if _, err := os.Stat(o.file); err != nil && o.file != "-" {
 			return usage.MissingFile(err)
 		}
-		return usage.Errorf("map: %s is a cell, which has no files and no network, so %s are not for it; %s", o.file, flags, work.ProgramAdvice)
-	case folder && o.Engine != "" && o.FoldCall == "":
+		return usage.Errorf("map: %s is a cell, which has no files and no network, so %s are not for it; %s", o.file, programFlags, work.ProgramAdvice)
+	case isFolder && o.Engine != "" && o.FoldCall == "":
 		return usage.Errorf("map: a program is compiled, so --engine is only for its --fold")
-	case files && o.Chunk > 1:
+	case usesFiles && o.Chunk > 1:
 		return usage.Errorf("map: with --files, --attach, --out-dir, --keep-files or --reuse each input has a task of its own; remove --chunk")
 	}
 	return nil
 }
 
 // runMap carries out "farm map".
-func (a *actions) runMap(ctx context.Context, o *mapOptions) error {
-	release, err := a.followPipe(ctx, &o.jobOptions)
+func (a *actions) runMap(ctx context.Context, opts *mapOptions) error {
+	release, err := a.followPipe(ctx, &opts.jobOptions)
 	if err != nil {
 		return err
 	}
 	defer release()
-	if o.inputs.Preview {
-		return a.previewMap(ctx, o)
+	if opts.inputs.Preview {
+		return a.previewMap(ctx, opts)
 	}
-	src, err := a.loadCode(ctx, o)
+	src, err := a.loadCode(ctx, opts)
 	if err != nil {
 		return err
 	}
-	return a.launch(ctx, &o.jobOptions, src)
+	return a.launch(ctx, &opts.jobOptions, src)
 }

@@ -19,12 +19,13 @@ import (
 	"farm/tasks"
 )
 
-// jobOptions are the flags that the commands which start a job have in common.
+// jobOptions has the flags that "farm map" and "farm run" share, and the state that runJob gathers
+// on its way. The embedded tasks.Map describes the job to the farm.
 type jobOptions struct {
 	tasks.Map
-	verb   string // name of the command, for messages
-	inputs inputs
-	shared []string // values of --file
+	verb        string // name of the command, for messages
+	inputs      inputs
+	sharedFiles []string // values of --file
 	outOptions
 
 	maxFailures int // number of inputs that may fail before the job is cancelled; negative: any number
@@ -35,8 +36,8 @@ type jobOptions struct {
 	// checkInput is called for each input before the job starts, if the inputs can be read twice,
 	// and otherwise for the first one. It can be nil.
 	checkInput func(position int64, input json.RawMessage) error
-	// check is called when the farm is connected, before the job starts. It can be nil.
-	check func(context.Context, *connect.Connection) error
+	// connectedCheck is called when the farm is connected, before the job starts. It can be nil.
+	connectedCheck func(context.Context, *connect.Connection) error
 
 	// findUnsent returns a path of this machine that a failed input may have lacked, or "". It can
 	// be nil.
@@ -47,17 +48,17 @@ type jobOptions struct {
 
 	pipedJob  string    // the ID on standard input, or ""
 	pipeBegan time.Time // with pipedJob: no command of the pipe has submitted a job before this time
-	newID     string    // without --id: the ID for a new job, if joinRunning has chosen one
+	newID     string    // without --id: the ID for a new job, if adoptUnfinishedJob has chosen one
 
 	addr   string
 	detach bool
 	hosts  []string // values of --ssh
 	slurm  cmdline.Slurm
 
-	ownAllocation bool
-	noSandbox     bool
-	isFollowed    bool // the job is submitted, and the next command of a pipe takes its ID
-	toldOfSharing bool // warnOfSharedWorkers has printed its warning
+	ownAllocation         bool
+	noSandbox             bool
+	isFollowed            bool // the job is submitted, and the next command of a pipe takes its ID
+	warnedOfSharedWorkers bool // warnOfSharedWorkers has printed its warning
 }
 
 // newJobOptions returns the options of a command before its flags are parsed.
@@ -65,13 +66,14 @@ func (a *actions) newJobOptions(verb string) jobOptions {
 	return jobOptions{verb: verb, inputs: inputs{Reader: datafile.Reader{Streams: a.io}, sweep: sweep{asText: verb == "run"}}}
 }
 
-// flags returns the flags that fill o together with read. own are the further flags of the command.
-func (o *jobOptions) flags(own ...cli.Flag) []cli.Flag {
-	return cmdline.ClientFlags(slices.Concat(own, o.inputs.flags(), o.stageFlags(), o.outOptions.flags(), cmdline.DataFlags(), []cli.Flag{
+// flags returns the shared flags, which fill o, after the flags of one command. The method read
+// handles the flags without a destination.
+func (o *jobOptions) flags(commandFlags ...cli.Flag) []cli.Flag {
+	return cmdline.ClientFlags(slices.Concat(commandFlags, o.inputs.flags(), o.stageFlags(), o.outOptions.flags(), cmdline.DataFlags(), []cli.Flag{
 		&cli.GenericFlag{Name: "fold", Usage: "combine the results with `NS:FUNC`: call the function FUNC in the namespace NS with each of them", Value: cmdline.Setter(o.setFold)},
 		&cli.BoolFlag{Name: "fold-any-order", Usage: "with --fold: use each result as soon as it is ready, not in the order of the inputs", Destination: &o.FoldAnyOrder},
 		&cli.BoolFlag{Name: "continue", Usage: "with --fold: keep the present variables of the namespace, instead of starting again", Destination: &o.Continue},
-		work.FileFlag(&o.shared),
+		work.FileFlag(&o.sharedFiles),
 		work.KeepFilesFlag(&o.KeepFiles, &o.DiscardFiles, "farm job results --out-dir"),
 		work.KeepFailedFilesFlag(&o.KeepFailedFiles),
 		work.UseFlag(&o.Grants),
@@ -89,13 +91,16 @@ func (o *jobOptions) flags(own ...cli.Flag) []cli.Flag {
 // read reads the flags that have no destination.
 func (o *jobOptions) read(c *cli.Context) error {
 	o.addr, o.json = c.String("addr"), c.Bool("json")
-	o.KeepFiles, o.wantsNoFiles = o.KeepFiles || o.KeepFailedFiles, o.DiscardFiles
+	o.KeepFiles = o.KeepFiles || o.KeepFailedFiles
+	o.wantsNoFiles = o.DiscardFiles
 	if o.detach && !c.IsSet("max-failures") {
-		o.maxFailures = -1
+		o.maxFailures = -1 // any number
 	}
-	o.StopAfter, o.Speculate = stopAfter(o.maxFailures), speculateValue(c)
+	o.StopAfter = stopAfter(o.maxFailures)
+	o.Speculate = speculateValue(c)
+	// These flags can need columns for which the function has no parameter.
 	o.inputs.KeepAll = o.withInputs || len(o.inputs.attached) > 0
-	if err := o.inputs.read(o.verb, c); err != nil {
+	if err := o.inputs.readFlags(o.verb, c); err != nil {
 		return err
 	}
 	return o.readStage(c)
@@ -120,7 +125,7 @@ func (o *jobOptions) validate() error {
 	if err := connect.RefuseGroup(o.FoldNamespace, "a fold combines all results in one"); err != nil {
 		return err
 	}
-	if err := o.requireSlurm(); err != nil {
+	if err := o.requireSlurmLabels(); err != nil {
 		return err
 	}
 	return cmdline.CheckOptions(o.verb, &o.Map)
@@ -153,6 +158,7 @@ func (o *jobOptions) openInputs(ctx context.Context) (datafile.Inputs, error) {
 	}
 	in, err := o.inputs.open(ctx)
 	if err == nil && o.inputs.KeepAll && o.parameters != nil {
+		// The job gets only the arguments, so keep the other columns for the output.
 		o.rows = &wholeRows{parameters: o.parameters}
 		in.Lines = o.rows.arguments(in.Lines)
 	}
@@ -175,16 +181,17 @@ func (o *jobOptions) addFiles(in datafile.Inputs) (err error) {
 	if len(o.inputs.attached) > 0 {
 		o.InputFiles = o.filesOfInput
 	} else if o.Here && !o.Reuse && in.Total > tasks.MaxFileInputs {
-		// Too many files to declare, and with --here none must travel.
+		// A job cannot list so many files. With --here it need not, because no file is sent.
 		o.InputFiles = nil
 	}
-	o.KeepFiles, o.mayBeJoined = o.KeepFiles || o.outDir != "", o.folder != nil && !o.detach
-	if o.Shared, err = work.SharedFiles(o.shared); err != nil {
+	o.KeepFiles = o.KeepFiles || o.outDir != ""
+	o.mayHaveJoinedTasks = o.folder != nil && !o.detach
+	if o.Shared, err = work.SharedFiles(o.sharedFiles); err != nil {
 		return err
 	}
 	work.TellOmitted(o.inputs.Streams, o.Shared)
 	if !o.Here {
-		work.AddOwnPaths(o.inputs.Streams, o.Shared, o.shared, o.Command)
+		work.AddOwnPaths(o.inputs.Streams, o.Shared, o.sharedFiles, o.Command)
 	}
 	return work.CheckOutDir(o.outDir)
 }
@@ -196,6 +203,7 @@ func (o *jobOptions) printsResults() bool {
 	return !o.detach && (o.out != "" || toStandardOutput)
 }
 
+// setFold parses the value of --fold.
 func (o *jobOptions) setFold(text string) error {
 	ns, fn, _ := strings.Cut(text, ":")
 	hasBothParts := ns != "" && fn != ""

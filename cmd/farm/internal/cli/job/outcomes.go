@@ -18,20 +18,24 @@ import (
 	"farm/tasks"
 )
 
-// display is the way in which a kind of work shows its outcomes. With the zero value, each result
-// is a line of JSON, and each failure a line of standard error.
+// This file writes the outcome of each input, which is its result or its failure, to a resultFile
+// (see results.go), and tells the user about the failures.
+
+// display has the hooks with which a kind of work shows its outcomes; each can be nil. With the
+// zero value, each result is a line of JSON, and each failure a line of standard error.
 type display struct {
 	// text writes a result as plain text. It is used unless a flag or the name of the output file
 	// asks for records. A failed input then writes nothing.
 	text func(io.Writer, tasks.InputResult) error
-	// cell returns a result as a table has it.
+	// cell converts a result to the cell of a table.
 	cell func(json.RawMessage) json.RawMessage
 	// cellSchema is the type of these cells.
 	cellSchema *records.Schema
 	// failure describes a failed input on standard error.
 	failure func(*tasks.InputError)
-	// each is called after the result of a successful input has been written, in whatever way.
-	each func(tasks.InputResult)
+	// afterSuccess is called after the result of a successful input has been written, in whatever
+	// way.
+	afterSuccess func(tasks.InputResult)
 	// stderr is called for each input and joined task that has standard error, before anything
 	// else.
 	stderr func(tasks.InputResult)
@@ -41,47 +45,47 @@ type display struct {
 // inputs fail, it stops and returns the error of the last one. A negative maxFailures allows any
 // number.
 func (r *resultFile) addAll(outcomes iter.Seq2[tasks.InputResult, error], maxFailures int) (failed int, err error) {
-	defer func() { err = cmp.Or(err, r.lines.flush()) }()
-	for o, err := range outcomes {
-		r.missedFile = r.missedFile || (o.Error != nil && warning.MissesFile(o.Error.Message))
-		if o.Error != nil && r.firstFailure == nil {
-			r.firstFailure = new(o)
+	defer func() { err = cmp.Or(err, r.stdoutBuffer.flush()) }()
+	for outcome, err := range outcomes {
+		r.missedFile = r.missedFile || (outcome.Error != nil && warning.MissesFile(outcome.Error.Message))
+		if outcome.Error != nil && r.firstFailure == nil {
+			r.firstFailure = new(outcome)
 		}
-		if r.reportSideEvents(o, err) {
+		if skip := r.reportSideEvents(outcome, err); skip {
 			continue
 		}
-		switch {
-		case err != nil:
+		if err != nil {
 			return failed, err
-		case o.Error == nil: // a success, which add writes below
-		case maxFailures >= 0 && failed >= maxFailures:
-			return failed, o.Err()
-		default:
+		}
+		if outcome.Error != nil {
+			if maxFailures >= 0 && failed >= maxFailures {
+				return failed, outcome.Err()
+			}
 			failed++
 			if failed <= maxReportedInputs {
-				r.report(o)
+				r.tellFailedInput(outcome)
 			}
 			switch {
-			case errors.Is(o.Err(), tasks.ErrCancelled):
+			case errors.Is(outcome.Err(), tasks.ErrCancelled):
 				r.cancelled++
-			case isSkip(o.Err()):
+			case isSkip(outcome.Err()):
 				r.skipped++
 			}
 		}
-		if err := r.add(o); err != nil {
-			return failed, refusedIfLimit(err)
+		if err := r.add(outcome); err != nil {
+			return failed, asLimitError(err)
 		}
-		if o.Error == nil && r.display.each != nil {
-			r.display.each(o)
+		if outcome.Error == nil && r.display.afterSuccess != nil {
+			r.display.afterSuccess(outcome)
 		}
 	}
 	return failed, nil
 }
 
-// report tells the user about a failed input that does not end the job.
-func (r *resultFile) report(o tasks.InputResult) {
-	_ = r.lines.flush() // the next write returns the error
-	failure, _ := errors.AsType[*tasks.InputError](o.Err())
+// tellFailedInput tells the user about a failed input that does not end the job.
+func (r *resultFile) tellFailedInput(outcome tasks.InputResult) {
+	_ = r.stdoutBuffer.flush() // the next write returns the error
+	failure, _ := errors.AsType[*tasks.InputError](outcome.Err())
 	switch {
 	case r.display.failure != nil:
 		r.display.failure(failure)
@@ -98,39 +102,40 @@ func (r *resultFile) report(o tasks.InputResult) {
 	}
 }
 
-// add writes one outcome.
-func (r *resultFile) add(o tasks.InputResult) (err error) {
-	r.count(plainjson.OrNull(o.Value))
+// add writes one outcome: as plain text, as a row of the table of --with-inputs, through the
+// template of -o, or as a line of JSON.
+func (r *resultFile) add(outcome tasks.InputResult) (err error) {
+	r.countEmpty(plainjson.OrNull(outcome.Value))
 	if r.zeros != nil { // a table needs the zeros that omitempty has taken from the JSON
-		r.zeros.Watch(o.Value, r.schema)
-		o.Value = r.zeros.Fill(o.Value, r.schema)
+		r.zeros.Watch(outcome.Value, r.schema)
+		outcome.Value = r.zeros.Fill(outcome.Value, r.schema)
 	}
-	if r.display.cell != nil && (r.table != nil || r.beside != nil) {
-		o.Value = r.display.cell(o.Value)
+	if r.display.cell != nil && (r.table != nil || r.withInputsTable != nil) {
+		outcome.Value = r.display.cell(outcome.Value)
 	}
-	record := json.RawMessage(plainjson.OrNull(o.Value))
+	record := json.RawMessage(plainjson.OrNull(outcome.Value))
 	switch {
-	case r.plain && o.Error == nil:
-		return r.display.text(r.to, o)
-	case r.plain:
+	case r.plainText && outcome.Error == nil:
+		return r.display.text(r.writer, outcome)
+	case r.plainText: // a failed input has no text
 		return nil
 	case r.withInputs:
-		if o.Input, err = r.rows.inputOf(o); err != nil {
+		if outcome.Input, err = r.rows.inputOf(outcome); err != nil {
 			return err
 		}
-		o.Input = records.NameArguments(o.Input, r.parameters)
-		if r.beside != nil {
-			return r.beside.Add(o.Input, o.Value, failureText(o.Error))
+		outcome.Input = records.NameArguments(outcome.Input, r.parameters)
+		if r.withInputsTable != nil {
+			return r.withInputsTable.Add(outcome.Input, outcome.Value, failureText(outcome.Error))
 		}
-		if record, err = plainjson.Marshal(view.Outcome(o)); err != nil {
+		if record, err = plainjson.Marshal(view.Outcome(outcome)); err != nil {
 			return err
 		}
 	}
 	if r.io.Template != nil {
-		return console.Execute(r.to, r.io.Template, record)
+		return console.Execute(r.writer, r.io.Template, record)
 	}
 	r.line = append(append(r.line[:0], record...), '\n')
-	_, err = r.to.Write(r.line)
+	_, err = r.writer.Write(r.line)
 	return err
 }
 
@@ -145,29 +150,30 @@ func failureText(e *tasks.TaskError) string {
 // maxReportedInputs is the largest number of failed inputs that the command reports one by one.
 const maxReportedInputs = 10
 
-// failedInputsError returns the error of a job in which n inputs have no result. hasFiles means
-// that they can have files.
-func (r *resultFile) failedInputsError(job string, n int, hasFiles bool) error {
-	count := func(n int) string { return fmt.Sprintf("%d %s", n, present.Noun(n, "input")) }
-	if r.cancelled == n {
-		return fmt.Errorf("%s cancelled: \"farm job retry %s\" continues the job", count(n), job)
+// failedInputsError returns the error of a job in which some inputs have no result; missing is
+// their number. hasFiles reports whether the inputs can have files.
+func (r *resultFile) failedInputsError(jobID string, missing int, hasFiles bool) error {
+	inputsText := func(n int) string { return fmt.Sprintf("%d %s", n, present.Noun(n, "input")) }
+	if r.cancelled == missing {
+		return fmt.Errorf("%s cancelled: \"farm job retry %s\" continues the job", inputsText(missing), jobID)
 	}
 	var counts []string
-	add := func(n int, end string) {
+	addCount := func(n int, fate string) {
 		if n > 0 {
-			counts = append(counts, count(n)+" "+end)
+			counts = append(counts, inputsText(n)+" "+fate)
 		}
 	}
-	failed := n - r.cancelled - r.skipped
-	add(failed, "failed")
-	add(r.skipped, "skipped")
-	add(r.cancelled, "cancelled")
-	what, files := strings.Join(counts, ", "), ""
+	failed := missing - r.cancelled - r.skipped
+	addCount(failed, "failed")
+	addCount(r.skipped, "skipped")
+	addCount(r.cancelled, "cancelled")
+	summary := strings.Join(counts, ", ")
 	if failed == 0 { // the caller names the cause in the earlier job, and the remedy
-		return fmt.Errorf("%s: \"farm job failures %s\" has the list", what, job)
+		return fmt.Errorf("%s: \"farm job failures %s\" has the list", summary, jobID)
 	}
+	filesNote := ""
 	if hasFiles {
-		files = ", with the stored copies of any files; a repaired file needs a new job, which --reuse limits to the changed inputs"
+		filesNote = ", with the stored copies of any files; a repaired file needs a new job, which --reuse limits to the changed inputs"
 	}
-	return fmt.Errorf("%s: \"farm job failures %s\" lists the reasons, and \"farm job retry %[2]s\" runs failed inputs again%s", what, job, files)
+	return fmt.Errorf("%s: \"farm job failures %s\" lists the reasons, and \"farm job retry %[2]s\" runs failed inputs again%s", summary, jobID, filesNote)
 }

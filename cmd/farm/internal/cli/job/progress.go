@@ -12,56 +12,66 @@ import (
 	"farm/tasks"
 )
 
+// This file has two progress lines. mapProgress is for the command that submits a job, and counts
+// the inputs itself. jobProgress is for the commands that return to a job, and shows what the farm
+// reports.
+
 // mapProgress produces the progress line of a map.
 type mapProgress struct {
-	conn  *connect.Connection
-	run   *tasks.MapRun
-	watch *jobWatch
-	total int64 // number of inputs, 0 if unknown
-	begun time.Time
-	end   string // text for the time after the last input
+	conn    *connect.Connection
+	run     *tasks.MapRun
+	watch   *jobWatch
+	total   int64 // number of inputs, 0 if unknown
+	begun   time.Time
+	endText string // text for the time after the last input
 }
 
 func (p *mapProgress) line() string {
 	submitted, done := p.run.Progress()
-	moved := p.conn.Transfers()
-	if done == 0 && moved.Sent < moved.ToSend {
-		return work.SendingLine(moved)
+	transfers := p.conn.Transfers()
+	if done == 0 && transfers.Sent < transfers.ToSend {
+		return work.SendingLine(transfers)
 	}
-	return progressLine(p.watch.last.Load(), done, submitted, p.total, time.Since(p.begun), p.end) + work.TransferText(moved)
+	return progressLine(p.watch.last.Load(), done, submitted, p.total, time.Since(p.begun), p.endText) + work.TransferText(transfers)
 }
 
-// progressLine describes the progress of a map. j can be nil, and total is 0 if it is unknown.
-func progressLine(j *tasks.Job, done, submitted, total int64, passed time.Duration, end string) string {
+// progressLine describes the progress of a map. job can be nil, and total is 0 if it is unknown.
+func progressLine(job *tasks.Job, done, submitted, total int64, elapsed time.Duration, endText string) string {
 	if total == 0 {
-		return fmt.Sprintf("%d of %d read so far  %s", done, submitted, speedText(j, 0, done, passed))
+		return fmt.Sprintf("%d of %d read so far  %s", done, submitted, speedText(job, 0, done, elapsed))
 	}
 	line := console.Bar(done, total)
 	if done == total {
-		return line + "  " + end
+		return line + "  " + endText
 	}
-	return line + "  " + speedText(j, total-done, done, passed)
+	return line + "  " + speedText(job, total-done, done, elapsed)
 }
 
-// speedText describes how fast a job works, and how long it needs for the remaining inputs, whose
-// number is left (0 if unknown). j can be nil. If the farm does not know the rate of the job,
-// speedText uses the inputs that this command has seen finish, divided by the time that has passed.
-func speedText(j *tasks.Job, left, done int64, passed time.Duration) string {
+// speedText describes how fast a job works, and how long it needs for the inputs that are left;
+// left is 0 if their number is unknown. job can be nil. If the farm does not know the rate of the
+// job, speedText computes it from the inputs that this command has seen finish.
+func speedText(job *tasks.Job, left, done int64, elapsed time.Duration) string {
 	switch {
-	case j == nil: // the farm has not answered yet
-	case j.Waiting.Cause == string(waiting.EarlierJob): // that job sets the pace
-		return view.WaitsText(j)
-	case j.Waiting.Tasks > 0 && j.Running == 0:
-		return "waiting (" + j.Waiting.Cause + ")"
-	case j.Rate > 0 && j.TimeFor(uint64(left)) > 0:
-		return console.PerSecond(j.Rate) + "  " + console.TimeLeft(left, j.Rate)
-	case len(j.Stragglers()) > 0 && left > 0:
-		oldest := j.Stragglers()[0]
+	case job == nil: // the farm has not answered yet
+		return observedSpeedText(left, done, elapsed)
+	case job.Waiting.Cause == string(waiting.EarlierJob): // that job sets the pace
+		return view.WaitsText(job)
+	case job.Waiting.Tasks > 0 && job.Running == 0:
+		return "waiting (" + job.Waiting.Cause + ")"
+	case job.Rate > 0 && job.TimeFor(uint64(left)) > 0:
+		return console.PerSecond(job.Rate) + "  " + console.TimeLeft(left, job.Rate)
+	case len(job.Stragglers()) > 0 && left > 0:
+		oldest := job.Stragglers()[0]
 		return fmt.Sprintf("a straggler on %s (%v)", oldest.Worker, oldest.Age.Round(time.Second))
-	case j.Rate > 0:
-		return console.PerSecond(j.Rate)
+	case job.Rate > 0:
+		return console.PerSecond(job.Rate)
 	}
-	rate := float64(done) / max(passed.Seconds(), 0.001)
+	return observedSpeedText(left, done, elapsed)
+}
+
+// observedSpeedText is speedText for the rate that this command has observed.
+func observedSpeedText(left, done int64, elapsed time.Duration) string {
+	rate := float64(done) / max(elapsed, time.Millisecond).Seconds()
 	if done == 0 || left == 0 {
 		return console.PerSecond(rate)
 	}
@@ -76,47 +86,48 @@ type jobProgress struct {
 }
 
 func (p *jobProgress) line() string {
-	j := p.watch.last.Load()
-	if j == nil {
+	job := p.watch.last.Load()
+	if job == nil {
 		return ""
 	}
 	if p.first == nil {
-		p.first = j
+		p.first = job
 	}
-	return jobLine(p.first, j, time.Since(p.begun))
+	return jobLine(p.first, job, time.Since(p.begun))
 }
 
-// jobCount returns the finished and the total amount of a job's work. It counts inputs, or
+// workCounts returns the finished and the total amount of a job's work. It counts inputs, or
 // tasks and their folds if the farm does not count the inputs.
-func jobCount(j *tasks.Job) (done, all int64) {
-	if j.Inputs > 0 {
-		return int64(j.Done), int64(j.Inputs)
+func workCounts(job *tasks.Job) (done, total int64) {
+	if job.Inputs > 0 {
+		return int64(job.Done), int64(job.Inputs)
 	}
-	all = int64(j.Total + j.Folds)
-	if j.Folds > 0 {
+	total = int64(job.Total + job.Folds)
+	if job.Folds > 0 {
 		// Each task that has not failed gets one fold task.
-		all = int64(2*j.Total - min(j.Failed, j.Total))
+		total = int64(2*job.Total - min(job.Failed, job.Total))
 	}
-	return int64(j.Succeeded + j.Failed + j.Folded + j.FoldFailed), all
+	return int64(job.Succeeded + job.Failed + job.Folded + job.FoldFailed), total
 }
 
 // jobLine describes the progress of a job. first is the state of the job when the command began to
-// watch it, and passed is the time since then.
-func jobLine(first, j *tasks.Job, passed time.Duration) string {
-	done, all := jobCount(j)
-	before, _ := jobCount(first)
-	if j.State == "open" { // inputs still arrive, so the total is unknown
+// watch it, and elapsed is the time since then.
+func jobLine(first, job *tasks.Job, elapsed time.Duration) string {
+	done, total := workCounts(job)
+	before, _ := workCounts(first)
+	if job.State == "open" { // inputs still arrive, so the total is unknown
 		what := "tasks"
-		if j.Inputs > 0 {
+		if job.Inputs > 0 {
 			what = "inputs"
 		}
-		return fmt.Sprintf("%d %s done, waiting for the end of the input  %s", done, what, speedText(j, 0, done-before, passed))
+		return fmt.Sprintf("%d %s done, waiting for the end of the input  %s", done, what, speedText(job, 0, done-before, elapsed))
 	}
-	line := console.Bar(done, all) + "  " + speedText(j, max(all-done-int64(j.Skipped), 0), max(done-before, 0), passed)
-	if j.Inputs > 0 && j.Folds > 0 {
-		line += fmt.Sprintf("  %d/%d tasks folded", j.Folded, j.Folds)
+	left := max(total-done-int64(job.Skipped), 0)
+	line := console.Bar(done, total) + "  " + speedText(job, left, max(done-before, 0), elapsed)
+	if job.Inputs > 0 && job.Folds > 0 {
+		line += fmt.Sprintf("  %d/%d tasks folded", job.Folded, job.Folds)
 	}
-	for _, missing := range view.MissingTexts(j) {
+	for _, missing := range view.MissingTexts(job) {
 		line += "  " + missing
 	}
 	return line

@@ -1,8 +1,6 @@
 package job
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -12,6 +10,9 @@ import (
 	"farm/cmd/farm/internal/view/console"
 	"farm/tasks"
 )
+
+// This file shows the progress of a pipeline: a bar for each stage on a terminal, and otherwise an
+// occasional line.
 
 // stageSummary describes the place of a job in its pipeline, for a list of jobs. It returns "" if
 // the job has no earlier jobs.
@@ -45,31 +46,32 @@ func (a *actions) showProgress(watch *jobWatch, line func() string) *console.Pro
 // a small screen.
 const maxStageLines = 9
 
-// stageLines returns the progress lines of the earlier stages, and then the line of the last stage,
-// whose ID is last. If there are too many, it leaves out succeeded stages first.
-func stageLines(earlier []*tasks.Job, last, lastLine string) (lines []string) {
+// stageLines returns the progress lines of the earlier stages, followed by lastLine for the stage
+// lastID. If there are too many, it leaves out succeeded stages first.
+func stageLines(earlier []*tasks.Job, lastID, lastLine string) (lines []string) {
 	hidden := max(len(earlier)-maxStageLines, 0)
 	if hidden > 0 {
-		lines = append(lines, fmt.Sprintf(`%d of %d stages; "farm job show %s" has all`, maxStageLines+1, len(earlier)+1, last))
+		lines = append(lines, fmt.Sprintf(`%d of %d stages; "farm job show %s" has all`, maxStageLines+1, len(earlier)+1, lastID))
 	}
 	var shown []*tasks.Job
-	width := len(last)
-	for _, j := range earlier {
-		if hidden > 0 && j.State == "succeeded" {
+	width := len(lastID)
+	for _, stage := range earlier {
+		if hidden > 0 && stage.State == "succeeded" {
 			hidden--
 		} else if len(shown) < maxStageLines {
-			shown, width = append(shown, j), max(width, len(j.ID))
+			shown = append(shown, stage)
+			width = max(width, len(stage.ID))
 		}
 	}
-	for _, j := range shown {
-		lines = append(lines, fmt.Sprintf("%-*s %s", width, j.ID, earlierLine(j)))
+	for _, stage := range shown {
+		lines = append(lines, fmt.Sprintf("%-*s %s", width, stage.ID, earlierLine(stage)))
 	}
-	return append(lines, fmt.Sprintf("%-*s %s", width, last, lastLine))
+	return append(lines, fmt.Sprintf("%-*s %s", width, lastID, lastLine))
 }
 
 // earlierLine describes the progress of an earlier stage.
 func earlierLine(j *tasks.Job) string {
-	done, all := jobCount(j)
+	done, all := workCounts(j)
 	parts := append([]string{console.Bar(done, all)}, view.MissingTexts(j)...)
 	switch left := j.Remaining().Round(time.Second); {
 	case j.Waiting.Text != "":
@@ -83,9 +85,9 @@ func earlierLine(j *tasks.Job) string {
 // stageNotes decides when to print a line with the progress of all stages, if standard error is a
 // file or a pipe. A terminal has progress bars instead.
 type stageNotes struct {
-	told  string
-	at    time.Time
-	ended int // number of the stages that had ended at that time
+	lastLine  string
+	printedAt time.Time
+	ended     int // number of the stages that had ended at printedAt
 }
 
 // stageNotesEvery is the least time between two such lines, unless a stage has ended.
@@ -94,7 +96,7 @@ const stageNotesEvery = time.Minute
 // quietStart is the time before the first such line, so a short pipeline has none.
 const quietStart = 3 * time.Second
 
-// due reports whether a new line must be printed, and then stores that line in n.told.
+// due reports whether a new line must be printed, and then stores that line in n.lastLine.
 func (n *stageNotes) due(stages []*tasks.Job, now time.Time) bool {
 	var parts []string
 	ended := 0
@@ -105,24 +107,10 @@ func (n *stageNotes) due(stages []*tasks.Job, now time.Time) bool {
 		}
 	}
 	line := strings.Join(parts, " | ")
-	isEarly := ended == n.ended && now.Sub(n.at) < stageNotesEvery
-	if isEarly || line == n.told || ended == len(stages) { // the command itself reports the end
+	isEarly := ended == n.ended && now.Sub(n.printedAt) < stageNotesEvery
+	if isEarly || line == n.lastLine || ended == len(stages) { // the command itself reports the end
 		return false
 	}
-	*n = stageNotes{told: line, at: now, ended: ended}
+	*n = stageNotes{lastLine: line, printedAt: now, ended: ended}
 	return true
 }
-
-// firstInputError returns the first input without a result that matches, or nil.
-func firstInputError(ctx context.Context, conn *connect.Connection, job string, matches func(error) bool) *tasks.InputError {
-	for f, err := range conn.JobHandle(job).Failures(ctx) {
-		if err == nil && matches(f) {
-			return f
-		}
-	}
-	return nil
-}
-
-func isSkip(err error) bool { return errors.Is(err, tasks.ErrSkipped) }
-
-func isOwnFailure(err error) bool { return !isSkip(err) && !errors.Is(err, tasks.ErrCancelled) }

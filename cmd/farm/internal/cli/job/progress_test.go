@@ -81,7 +81,7 @@ func TestLogGetsFewLinesOfStages(t *testing.T) {
 	got = append(got, due(102))
 	first.Finished = begun
 	got = append(got, due(103))
-	if want := []bool{true, false, true, false, true}; !slices.Equal(got, want) || notes.told != "a: 2/9 done | b: 0/9 done" {
-		t.Errorf("got %v and %q, want %v", got, notes.told, want)
+	if want := []bool{true, false, true, false, true}; !slices.Equal(got, want) || notes.lastLine != "a: 2/9 done | b: 0/9 done" {
+		t.Errorf("got %v and %q, want %v", got, notes.lastLine, want)
 	}
 }

@@ -19,6 +19,10 @@ import (
 	"farm/tasks"
 )
 
+// This file opens and completes the destination of a job's results. A command calls openResults,
+// then addAll (see outcomes.go) and commit, and always discard. The rows of a table are collected
+// until commit.
+
 // outOptions say where the results of a job go.
 type outOptions struct {
 	out       string // path; "" and "-" are standard output
@@ -27,17 +31,17 @@ type outOptions struct {
 	display   display
 	signature *types.Signature // of the function; nil if there is none, or if its types are unknown
 
-	withInputs   bool
-	getsProducts bool       // the function gets the results of earlier jobs, so its parameters do not describe the inputs
-	parameters   []string   // names of the function's parameters, if it has several
-	rows         *wholeRows // nil unless the inputs of such a function can have further columns
-	outDir       string     // folder for the files that the inputs create; "" if they are not written
-	mayBeJoined  bool       // the job is a program, whose calls can submit further tasks
-	wantsNoFiles bool       // --keep-files=false, so discarded files need no warning
-	stderr       bool       // print the standard error of each task
+	withInputs         bool
+	getsProducts       bool       // the function gets the results of earlier jobs, so its parameters do not describe the inputs
+	parameters         []string   // names of the function's parameters, if it has several
+	rows               *wholeRows // nil unless the inputs of such a function can have further columns
+	outDir             string     // folder for the files that the inputs create; "" if they are not written
+	mayHaveJoinedTasks bool       // the job is a program, whose calls can submit further tasks
+	wantsNoFiles       bool       // --keep-files=false, so discarded files need no warning
+	stderr             bool       // print the standard error of each task
 }
 
-// resultOptions returns what the outcomes must have for o.
+// resultOptions returns the options with which package tasks must read the results.
 func (o *outOptions) resultOptions() tasks.ResultOptions {
 	return tasks.ResultOptions{OutDir: o.outDir, Joined: true, Stderr: o.stderr}
 }
@@ -53,7 +57,7 @@ func (o *outOptions) flags() []cli.Flag {
 	}
 }
 
-// asText reports whether the results are plain text in an output of a format.
+// asText reports whether the results are written as plain text to an output with the format f.
 func (o *outOptions) asText(f records.Format) bool {
 	return o.display.text != nil && !o.json && !o.withInputs && (f == records.Auto || f == records.Text)
 }
@@ -61,69 +65,71 @@ func (o *outOptions) asText(f records.Format) bool {
 // resultFile receives the outcomes of a job.
 type resultFile struct {
 	outOptions
-	io     *console.Streams
-	format records.Format
-	plain  bool      // the display writes the results as text
-	to     io.Writer // receives the results: the table, or the file
-	line   []byte    // buffer for one result
+	io        *console.Streams
+	format    records.Format
+	plainText bool      // the display writes the results as text
+	writer    io.Writer // receives the results: the table, or the file
+	line      []byte    // buffer for one result
 
-	lines *lineBuffer // buffers standard output; can be nil
+	stdoutBuffer *lineBuffer // buffers standard output; can be nil
 
-	file   *tablefile.Output // nil if the results go to standard output or nowhere
-	table  *records.Table    // nil if the results are lines
-	beside *records.Beside   // with --with-inputs: collects the rows of the table until the end
-	zeros  *records.Zeros    // nil if the results are lines
-	schema *records.Schema   // of the results in a table; can be nil
+	file            *tablefile.Output // nil if the results go to standard output or nowhere
+	table           *records.Table    // nil if the results are lines
+	withInputsTable *records.Beside   // with --with-inputs: collects the rows of the table until the end
+	zeros           *records.Zeros    // restores the zeros that omitempty has dropped; nil without a table
+	schema          *records.Schema   // of the results in a table; can be nil
 
-	sideEvents sideOutcomes
+	sideEvents sideEvents
 
 	missedFile   bool               // an input has failed for lack of a file
 	firstFailure *tasks.InputResult // nil unless an input has failed
 	cancelled    int                // inputs without a result that were cancelled, and have not failed
 	skipped      int                // the same for skipped inputs
-	// empty counts the results that are {}. filled counts all other results except null and "".
-	empty, filled int
+	// emptyResults counts the results that are {}, and filledResults all others except null and "".
+	emptyResults, filledResults int
 }
 
 // noResults returns a file that drops the results.
-func (a *actions) noResults(o outOptions) *resultFile {
-	o.withInputs = false
-	return &resultFile{outOptions: o, io: a.io, to: io.Discard}
+func (a *actions) noResults(opts outOptions) *resultFile {
+	opts.withInputs = false
+	return &resultFile{outOptions: opts, io: a.io, writer: io.Discard}
 }
 
 // openResults opens the file for the results of a map. total is their number, or 0 if it is
 // unknown. It refuses a name whose format farm cannot write.
-func (a *actions) openResults(o outOptions, total int64) (*resultFile, error) {
-	r := &resultFile{outOptions: o, io: a.io}
-	if o.out == "" || o.out == "-" {
-		r.to, r.plain = a.io.JSONOut(), o.asText(records.Auto)
-		if r.plain {
-			r.to = a.io.TextOut()
-		} else if !a.io.OutTerm && o.display.each == nil {
+func (a *actions) openResults(opts outOptions, total int64) (*resultFile, error) {
+	r := &resultFile{outOptions: opts, io: a.io}
+	if opts.out == "" || opts.out == "-" {
+		r.writer = a.io.JSONOut()
+		r.plainText = opts.asText(records.Auto)
+		if r.plainText {
+			r.writer = a.io.TextOut()
+		} else if !a.io.OutTerm && opts.display.afterSuccess == nil {
 			// Buffer only here: a terminal, or a hook that also prints, needs each line at once.
-			r.lines = newLineBuffer(r.to)
-			r.to = r.lines
+			r.stdoutBuffer = newLineBuffer(r.writer)
+			r.writer = r.stdoutBuffer
 		}
 		return r, nil
 	}
-	output, err := a.outputOf(o.out)
+	output, err := a.outputOf(opts.out)
 	if err != nil {
-		return nil, usage.Errorf("--out %s: %v", o.out, err)
+		return nil, usage.Errorf("--out %s: %v", opts.out, err)
 	}
 	r.format = output.Format
 	if r.format == records.XLSX {
 		if err := tablefile.CheckSheetRows(total); err != nil {
-			return nil, fmt.Errorf("--out %s: %w", o.out, refusedIfLimit(err))
+			return nil, fmt.Errorf("--out %s: %w", opts.out, asLimitError(err))
 		}
 	}
-	if r.file, err = tablefile.CreateOutput(o.out, output); err != nil {
+	if r.file, err = tablefile.CreateOutput(opts.out, output); err != nil {
 		return nil, usage.Errorf("%v", err)
 	}
-	r.to, r.plain = r.file, o.asText(r.format)
+	r.writer = r.file
+	r.plainText = opts.asText(r.format)
 	if output.IsTable() && a.io.Template == nil { // a template produces the rows itself
 		if err := r.openTable(); err != nil {
 			r.discard()
-			return nil, refusedIfLimit(err)
+			return nil, asLimitError(err)
 		}
 	}
 	return r, nil
@@ -131,57 +137,59 @@ func (a *actions) openResults(o outOptions, total int64) (*resultFile, error) {
 
 // openTable makes r collect the results as rows, whose columns have the declared types.
 func (r *resultFile) openTable() (err error) {
-	var input *records.Schema
-	result := r.display.cellSchema
+	var inputSchema *records.Schema
+	resultSchema := r.display.cellSchema
 	if r.signature != nil {
-		result = records.ResultSchema(r.signature)
+		resultSchema = records.ResultSchema(r.signature)
 	}
 	if r.signature != nil && !r.getsProducts {
-		input = records.InputSchema(r.signature)
+		inputSchema = records.InputSchema(r.signature)
 	}
-	r.zeros, r.schema = records.NewZeros(r.format), result
+	r.zeros = records.NewZeros(r.format)
+	r.schema = resultSchema
 	if r.withInputs {
-		if r.beside, err = records.NewBeside(); err != nil {
+		if r.withInputsTable, err = records.NewBeside(); err != nil {
 			return err
 		}
-		return r.beside.Declare(input, result, r.format)
+		return r.withInputsTable.Declare(inputSchema, resultSchema, r.format)
 	}
 	if r.table, err = records.NewTable(); err != nil {
 		return err
 	}
-	r.to = r.table
-	return r.table.Declare(result, r.format)
+	r.writer = r.table
+	return r.table.Declare(resultSchema, r.format)
 }
 
 // outputOf returns the format that the name of a file stands for, or an error if the command cannot
 // write that format. A template (-o) can produce any text format, but no binary one.
 func (a *actions) outputOf(path string) (records.Output, error) {
-	o, err := records.OutputOf(path)
+	output, err := records.OutputOf(path)
 	switch {
 	case err != nil:
-		return o, err
-	case a.io.Template == nil && o.Markup != "":
-		return o, fmt.Errorf("farm does not write %s files; use .jsonl, .csv, .xlsx or .parquet", o.Markup)
-	case a.io.Template != nil && (o.Format == records.XLSX || o.Format == records.Parquet):
-		return o, fmt.Errorf("-o produces text, and not the format %s; remove -o, or use .txt", o.Format)
+		return output, err
+	case a.io.Template == nil && output.Markup != "":
+		return output, fmt.Errorf("farm does not write %s files; use .jsonl, .csv, .xlsx or .parquet", output.Markup)
+	case a.io.Template != nil && (output.Format == records.XLSX || output.Format == records.Parquet):
+		return output, fmt.Errorf("-o produces text, and not the format %s; remove -o, or use .txt", output.Format)
 	}
-	return o, nil
+	return output, nil
 }
 
-// count records whether a result is empty.
-func (r *resultFile) count(value json.RawMessage) {
+// countEmpty counts the empty and the filled results. If all results are {}, their struct probably
+// has only unexported fields, and commit warns of that.
+func (r *resultFile) countEmpty(value json.RawMessage) {
 	switch string(value) {
 	case "{}":
-		r.empty++
-	case "null", `""`:
+		r.emptyResults++
+	case "null", `""`: // these say nothing about the fields
 	default:
-		r.filled++
+		r.filledResults++
 	}
 }
 
-// commit completes the file with the results of a job. It then replaces the old file.
-func (r *resultFile) commit(job string) error {
-	if r.empty > 0 && r.filled == 0 {
+// commit completes the file with the results of a job, and then replaces the old file with it.
+func (r *resultFile) commit(jobID string) error {
+	if r.emptyResults > 0 && r.filledResults == 0 {
 		r.io.Message("every result is empty ({}); if they are structs, export their fields: %s", jobcode.ExportAdvice)
 	}
 	if r.file == nil {
@@ -192,7 +200,7 @@ func (r *resultFile) commit(job string) error {
 		err = r.file.Finish()
 	}
 	if err != nil {
-		return fmt.Errorf("write %s: %w; \"farm job results --out FILE %s\" writes the results again", r.out, refusedIfLimit(err), job)
+		return fmt.Errorf("write %s: %w; \"farm job results --out FILE %s\" writes the results again", r.out, asLimitError(err), jobID)
 	}
 	if err := r.file.Commit(); err != nil {
 		return err
@@ -204,13 +212,14 @@ func (r *resultFile) commit(job string) error {
 	return nil
 }
 
-// tellRenamed names the columns of results whose own names belong to other columns.
+// tellRenamed lists the columns of the results that were renamed, because other columns of the
+// table have their names.
 func (r *resultFile) tellRenamed() {
-	if r.beside == nil || len(r.beside.Renamed) == 0 {
+	if r.withInputsTable == nil || len(r.withInputsTable.Renamed) == 0 {
 		return
 	}
 	var list []string
-	for _, c := range r.beside.Renamed {
+	for _, c := range r.withInputsTable.Renamed {
 		list = append(list, fmt.Sprintf("%q is in the column %q", c.From, c.To))
 	}
 	r.io.Message("%s: other columns have the names of results, so the result %s", r.out, strings.Join(list, ", "))
@@ -219,8 +228,8 @@ func (r *resultFile) tellRenamed() {
 // writeTable writes the table, if there is one. The notes tell the user about values that it
 // changed.
 func (r *resultFile) writeTable() (notes []string, err error) {
-	if r.beside != nil {
-		if r.table, err = r.beside.Table(); err != nil {
+	if r.withInputsTable != nil {
+		if r.table, err = r.withInputsTable.Table(); err != nil {
 			return nil, err
 		}
 	}
@@ -236,16 +245,17 @@ func (r *resultFile) discard() {
 	if r.table != nil {
 		_ = r.table.Close() // nobody needs the rows
 	}
-	if r.beside != nil {
-		_ = r.beside.Close()
+	if r.withInputsTable != nil {
+		_ = r.withInputsTable.Close()
 	}
 	if r.file != nil {
 		r.file.Discard()
 	}
 }
 
-// refusedIfLimit gives the limit of a file format the exit code of other limits.
-func refusedIfLimit(err error) error {
+// asLimitError wraps an error about the limit of a file format, so that the command ends with the
+// exit code for limits. It returns other errors unchanged.
+func asLimitError(err error) error {
 	if errors.Is(err, records.ErrLimit) {
 		return formatLimitError{err}
 	}

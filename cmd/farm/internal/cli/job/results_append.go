@@ -6,7 +6,6 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"farm/cmd/farm/internal/cli/connect"
@@ -18,34 +17,34 @@ import (
 )
 
 // refuseLostAppends adds a check to a job whose command line appends to a file with >>. If the
-// user's file does not travel, each run begins an empty one. --out-dir could then replace the
-// user's file, with the rows of earlier jobs, by that new file.
+// user's file is not sent to the private folder of a run, each run begins an empty file. --out-dir
+// could then replace the user's file, and the rows that it has from earlier jobs, with that new
+// file.
 func (o *runOptions) refuseLostAppends(ctx context.Context) {
 	hasAppend := strings.Contains(strings.Join(o.Command, " "), ">>")
 	discards := o.DiscardFiles && o.outDir == ""
 	if !hasAppend || o.Here || discards || bundle.Overwrites(ctx) {
 		return
 	}
-	shared, _ := work.SharedFiles(o.shared) // the job reports a wrong --file
-	lacking := ""
-	// Extend both hooks. The first finds the file, and the second refuses the job, unless the farm
-	// has it already.
-	checkInput, check := o.checkInput, o.check
+	shared, _ := work.SharedFiles(o.sharedFiles) // the job reports a wrong --file
+	unsentFile := ""
+	// Extend two hooks: checkInput finds the file, and connectedCheck refuses the job if it is new.
+	nextCheckInput, nextCheck := o.checkInput, o.connectedCheck
 	o.checkInput = func(position int64, input json.RawMessage) error {
-		if lacking == "" {
-			lacking = o.unsentAppendTarget(position, input, shared)
+		if unsentFile == "" {
+			unsentFile = o.unsentAppendTarget(position, input, shared)
 		}
-		return checkInput(position, input)
+		return nextCheckInput(position, input)
 	}
-	o.check = func(ctx context.Context, conn *connect.Connection) error {
-		if lacking != "" && !o.continuesJob(ctx, conn) {
+	o.connectedCheck = func(ctx context.Context, conn *connect.Connection) error {
+		if unsentFile != "" && !o.continuesJob(ctx, conn) {
 			return usage.Errorf("run: the command appends to %q, but that file does not travel, so each run would begin an empty one. "+
-				"To append to your file, use --here without --out-dir; to collect the rows, leave out >> and append farm's own output; for a new file, write >", lacking)
+				"To append to your file, use --here without --out-dir; to collect the rows, leave out >> and append farm's own output; for a new file, write >", unsentFile)
 		}
-		if check == nil {
+		if nextCheck == nil {
 			return nil
 		}
-		return check(ctx, conn)
+		return nextCheck(ctx, conn)
 	}
 }
 
@@ -57,21 +56,22 @@ func (o *runOptions) unsentAppendTarget(position int64, input json.RawMessage, s
 		path := filepath.Join(o.outDir, name)
 		info, err := os.Stat(path)
 		hasContent := err == nil && info.Mode().IsRegular() && info.Size() > 0
-		if hasContent && filepath.IsLocal(name) && !o.travels(name, input, shared) {
+		if hasContent && filepath.IsLocal(name) && !o.isSent(name, input, shared) {
 			return path
 		}
 	}
 	return ""
 }
 
-// travels reports whether the run of an input can receive a file.
-func (o *runOptions) travels(name string, input json.RawMessage, shared map[string]string) bool {
+// isSent reports whether the run of an input may receive the file with the given name. shared has
+// the files of --file.
+func (o *runOptions) isSent(name string, input json.RawMessage, shared map[string]string) bool {
 	sent, _ := o.filesOfInput(input) // the job reports the error
-	for in, from := range shared {
+	for nameInRun, localPath := range shared {
 		// The run can also get the file under the path from which it comes.
-		sent = append(sent, in, from)
+		sent = append(sent, nameInRun, localPath)
 	}
-	return slices.ContainsFunc(sent, func(path string) bool { return overlap(filepath.Clean(path), name) })
+	return overlapsAny(name, sent)
 }
 
 // continuesJob reports whether the job of --id exists.

@@ -13,12 +13,12 @@ const maxLineDelay = 5 * time.Millisecond
 // lineBufferBytes is the size of a lineBuffer, and the usual one of a pipe.
 const lineBufferBytes = 64 << 10
 
-// lineBuffer joins lines that follow each other closely into one write, because a write costs more
-// than a short call. It never divides the bytes of one Write.
+// lineBuffer joins lines that follow each other closely into one write, because a system call for
+// each result would cost more than a short task. It never divides the bytes of one Write.
 type lineBuffer struct {
-	mu    sync.Mutex
-	lines *bufio.Writer // keeps its first error
-	due   bool          // a timer will write the lines
+	mu             sync.Mutex
+	lines          *bufio.Writer // keeps its first error
+	flushScheduled bool          // a timer will write the lines
 }
 
 func newLineBuffer(w io.Writer) *lineBuffer {
@@ -33,8 +33,8 @@ func (b *lineBuffer) Write(line []byte) (int, error) {
 			return 0, err
 		}
 	}
-	if !b.due {
-		b.due = true
+	if !b.flushScheduled {
+		b.flushScheduled = true
 		time.AfterFunc(maxLineDelay, func() { _ = b.flush() }) // the next call returns the error
 	}
 	return b.lines.Write(line)
@@ -47,6 +47,6 @@ func (b *lineBuffer) flush() error {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.due = false
+	b.flushScheduled = false
 	return b.lines.Flush()
 }

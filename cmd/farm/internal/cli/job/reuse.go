@@ -13,6 +13,9 @@ import (
 	"farm/tasks"
 )
 
+// With --reuse, an input gets the result of an earlier task with the same work, and does not run.
+// This file reports such results, and warns if they can be out of date.
+
 // reuseFlag returns the flag that asks for earlier results.
 func reuseFlag(to *bool) cli.Flag {
 	return &cli.BoolFlag{Name: "reuse", Usage: "run only the inputs whose command or program, arguments, environment or files have changed, " +
@@ -27,14 +30,14 @@ func reuseText(j *tasks.Job) string {
 
 // tellOfReuse reports the reused and the computed inputs of a job with --reuse.
 func (a *actions) tellOfReuse(ctx context.Context, conn *connect.Connection, id string) {
-	switch j, err := conn.JobHandle(id).Get(ctx); {
-	case err != nil:
+	j, err := conn.JobHandle(id).Get(ctx)
+	if err != nil {
 		a.io.Message("cannot tell how many inputs job %s has reused: %v", id, err)
-	default:
-		a.io.Message("reused %s", reuseText(j))
-		if j.Reused > 0 {
-			a.warnOfRefresh(ctx, conn, id)
-		}
+		return
+	}
+	a.io.Message("reused %s", reuseText(j))
+	if j.Reused > 0 {
+		a.warnOfRefresh(ctx, conn, id)
 	}
 }
 
@@ -46,7 +49,8 @@ func (a *actions) warnOfChangedFile(ctx context.Context, conn *connect.Connectio
 	if err != nil || j.Kind != string(kinds.Command) || j.Reused == 0 || j.Reused == j.Inputs {
 		return
 	}
-	for cursor, more := "", true; more; {
+	cursor := ""
+	for {
 		page, err := conn.Search(ctx, tasks.Filter{Job: id, Limit: tasksPerPage}, cursor)
 		if err != nil {
 			a.io.Message("cannot tell whether the reused results of job %s are up to date: %v", id, err)
@@ -57,7 +61,10 @@ func (a *actions) warnOfChangedFile(ctx context.Context, conn *connect.Connectio
 				"if inputs depend on each other, run the job without --reuse", page.Tasks[i].ChangedFile, id)
 			return
 		}
-		cursor, more = page.Next, page.Next != ""
+		if page.Next == "" {
+			return
+		}
+		cursor = page.Next
 	}
 }
 
@@ -84,14 +91,15 @@ func unfinishedRefresh(jobs []*tasks.Job, id string) *tasks.Job {
 	if i < 0 {
 		return nil
 	}
-	own := jobs[i]
+	current := jobs[i]
 	earlier := slices.DeleteFunc(slices.Clone(jobs[i+1:]), func(j *tasks.Job) bool {
-		sameWork := j.Kind == own.Kind && j.Call == own.Call && j.Command == own.Command && j.Folder == own.Folder
-		return !sameWork || j.By != own.By || j.Total == 0
+		sameWork := j.Kind == current.Kind && j.Call == current.Call && j.Command == current.Command && j.Folder == current.Folder
+		return !sameWork || j.By != current.By || j.Total == 0
 	})
-	last := slices.IndexFunc(earlier, func(j *tasks.Job) bool { return !j.Reuse })
-	if last < 0 || last == len(earlier)-1 || earlier[last].Incomplete == "" {
+	refreshAt := slices.IndexFunc(earlier, func(j *tasks.Job) bool { return !j.Reuse })
+	isOldest := refreshAt == len(earlier)-1 // then no older result can be stale
+	if refreshAt < 0 || isOldest || earlier[refreshAt].Incomplete == "" {
 		return nil
 	}
-	return earlier[last]
+	return earlier[refreshAt]
 }

@@ -13,10 +13,11 @@ import (
 	"farm/internal/base/text/present"
 )
 
-// previewReuse prints the first command lines like any preview, and then names each input that
-// would run. It creates no farm.
-func (a *actions) previewReuse(ctx context.Context, o *runOptions) error {
-	in, err := o.openInputs(ctx)
+// previewReuse carries out "farm run --preview --here --reuse". It prints the first command lines
+// like any preview, and then names each input that would run, because the farm has no earlier
+// result for it. It creates no farm.
+func (a *actions) previewReuse(ctx context.Context, opts *runOptions) error {
+	in, err := opts.openInputs(ctx)
 	if err != nil {
 		return err
 	}
@@ -31,10 +32,10 @@ func (a *actions) previewReuse(ctx context.Context, o *runOptions) error {
 		}
 		inputs = append(inputs, slices.Clone(input))
 	}
-	if err := a.printLines(o, datafile.Head(eachOf(inputs))); err != nil {
+	if err := a.printLines(opts, datafile.Head(inputSeq(inputs))); err != nil {
 		return err
 	}
-	err = a.tellWhatRuns(ctx, o, in, inputs)
+	err = a.tellWhatRuns(ctx, opts, in, inputs)
 	switch {
 	case errors.Is(err, connect.ErrNoFarm):
 		a.io.Message("all inputs would run, because this folder has no farm with earlier results")
@@ -47,7 +48,8 @@ func (a *actions) previewReuse(ctx context.Context, o *runOptions) error {
 // maxPreviewed is the number of inputs that previewReuse compares.
 const maxPreviewed = 100_000
 
-func eachOf(inputs []json.RawMessage) iter.Seq2[json.RawMessage, error] {
+// inputSeq returns a sequence of the inputs, without errors.
+func inputSeq(inputs []json.RawMessage) iter.Seq2[json.RawMessage, error] {
 	return func(yield func(json.RawMessage, error) bool) {
 		for _, input := range inputs {
 			if !yield(input, nil) {
@@ -57,19 +59,20 @@ func eachOf(inputs []json.RawMessage) iter.Seq2[json.RawMessage, error] {
 	}
 }
 
-func (a *actions) tellWhatRuns(ctx context.Context, o *runOptions, in datafile.Inputs, inputs []json.RawMessage) error {
-	if err := o.addFiles(in); err != nil {
+// tellWhatRuns asks the farm which inputs would run, and prints the reason for each of them.
+func (a *actions) tellWhatRuns(ctx context.Context, opts *runOptions, in datafile.Inputs, inputs []json.RawMessage) error {
+	if err := opts.addFiles(in); err != nil {
 		return err
 	}
 	a.farm.OnlyReads = true
-	conn, err := a.farm.Connect(ctx, o.addr)
+	conn, err := a.farm.Connect(ctx, opts.addr)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
-	run := conn.Map(o.Map, eachOf(inputs))
+	run := conn.Map(opts.Map, inputSeq(inputs))
 	// There is one sentence for each input that would run.
-	sentences, err := run.Preview(o.withOwnFiles(ctx, nil))
+	sentences, err := run.Preview(opts.withClientFiles(ctx, nil))
 	if err != nil {
 		return err
 	}

@@ -17,7 +17,11 @@ import (
 	"farm/tasks"
 )
 
-// stopAfter returns Map.StopAfter for a value of --max-failures.
+// This file has the two things that end a job or its command early: the limit of --max-failures,
+// and signals. Ctrl-C cancels the job, but SIGTERM and SIGHUP only detach the command from it.
+
+// stopAfter converts --max-failures, the number of inputs that may fail, to Map.StopAfter, the
+// number of failures at which the job stops.
 func stopAfter(maxFailures int) int {
 	if maxFailures < 0 || maxFailures == math.MaxInt {
 		return tasks.NoLimit
@@ -25,6 +29,7 @@ func stopAfter(maxFailures int) int {
 	return maxFailures + 1
 }
 
+// retryLimitFlag returns --max-failures of "farm job retry".
 func retryLimitFlag() cli.Flag {
 	return &cli.IntFlag{Name: "max-failures", Usage: "stop the job when more than `N` inputs have failed in this retry; -1 means that any number may fail", DefaultText: "the limit of the job"}
 }
@@ -44,7 +49,7 @@ func failureLimitText(j *tasks.Job) string {
 	if j.StopAfter == 0 && j.Inputs == 0 {
 		return ""
 	}
-	if j.StopAfter == 0 {
+	if j.StopAfter == 0 { // no limit
 		return "any number of inputs"
 	}
 	return fmt.Sprintf("%d %s (--max-failures)", j.StopAfter-1, present.Noun(j.StopAfter-1, "input"))
@@ -69,11 +74,11 @@ func untilHangup(ctx context.Context, run func(context.Context) error) error {
 		}
 	}()
 	err := run(ctx)
-	if err != nil && detached(ctx) {
+	if err != nil && isDetached(ctx) {
 		return cmdline.ErrTerminated
 	}
 	return err
 }
 
-// detached reports whether a signal has ended the command, but not its job.
-func detached(ctx context.Context) bool { return errors.Is(context.Cause(ctx), tasks.ErrDetached) }
+// isDetached reports whether a signal has ended the command, but not its job.
+func isDetached(ctx context.Context) bool { return errors.Is(context.Cause(ctx), tasks.ErrDetached) }

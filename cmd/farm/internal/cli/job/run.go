@@ -23,16 +23,16 @@ import (
 // runOptions are the flags and arguments of "farm run".
 type runOptions struct {
 	jobOptions
-	template *argv.Template
+	template *argv.Template // the parsed command line
 	// checkSpelling refuses a line that would run, but not as the user has meant it.
 	checkSpelling func(input json.RawMessage) error
-	misspelt      error // an error of checkSpelling that counts only if the job of --id is new
+	spellingErr   error // an error of checkSpelling that counts only if the job of --id is new
 	foldFile      string
 	tag           bool
 }
 
 func (a *actions) runCommand() *cli.Command {
-	o := runOptions{jobOptions: a.newJobOptions("run")}
+	opts := runOptions{jobOptions: a.newJobOptions("run")}
 	c := &cli.Command{
 		Name:      "run",
 		Usage:     "run a command for each input, and print the outputs in order",
@@ -59,30 +59,31 @@ func (a *actions) runCommand() *cli.Command {
 			"time limit unless --timeout sets one.\n\n" +
 			"Detaching and continuing: Ctrl-C cancels the job, and the same command with --id continues it.\n\n" +
 			"Workers that you start yourself need --allow commands, and tokens need that right. docs/run.md describes the environment, the limits and --here.",
-		Flags: o.flags(
-			&cli.BoolFlag{Name: "here", Usage: "run each command in the current folder, with your search paths, home and locale, on the workers that see this folder. No file is copied. With --slurm, each command has the environment of a batch script", Destination: &o.Here},
+		Flags: opts.flags(
+			&cli.BoolFlag{Name: "here", Usage: "run each command in the current folder, with your search paths, home and locale, on the workers that see this folder. No file is copied. With --slurm, each command has the environment of a batch script", Destination: &opts.Here},
 			cmdline.RepeatedFlag("ignore-changes", "with --reuse, or for a job that continues: accept the changes of the files and folders that match `PATTERN`, "+
-				"as in notes.md or '**/*.log', because the command does not read them. With --reuse, files on the command line still count; may be repeated", &o.IgnoreChanges),
-			&cli.BoolFlag{Name: "no-sandbox", Destination: &o.noSandbox, Usage: "run the commands without the sandbox on the workers that this command starts, " +
+				"as in notes.md or '**/*.log', because the command does not read them. With --reuse, files on the command line still count; may be repeated", &opts.IgnoreChanges),
+			&cli.BoolFlag{Name: "no-sandbox", Destination: &opts.noSandbox, Usage: "run the commands without the sandbox on the workers that this command starts, " +
 				"for example to use containers with --slurm or --ssh. The commands then reach all files, tokens and keys of your account"},
-			work.ShellFlag(&o.Shell),
-			work.BashFlag(&o.Bash),
-			work.EnvFlag(&o.Env),
-			&cli.BoolFlag{Name: "tag", Usage: "put the input and a tab before each line of its output", Destination: &o.tag},
-			&cli.StringFlag{Name: "fold-source", Usage: "with --fold: first run `FILE.go` in the namespace, to declare the function and its variables (default: the namespace already has them)", Destination: &o.foldFile},
-			&cli.BoolFlag{Name: "strict", Usage: "with --fold: refuse JSON output with fields that the type of the parameter does not have", Destination: &o.Strict}),
+			work.ShellFlag(&opts.Shell),
+			work.BashFlag(&opts.Bash),
+			work.EnvFlag(&opts.Env),
+			&cli.BoolFlag{Name: "tag", Usage: "put the input and a tab before each line of its output", Destination: &opts.tag},
+			&cli.StringFlag{Name: "fold-source", Usage: "with --fold: first run `FILE.go` in the namespace, to declare the function and its variables (default: the namespace already has them)", Destination: &opts.foldFile},
+			&cli.BoolFlag{Name: "strict", Usage: "with --fold: refuse JSON output with fields that the type of the parameter does not have", Destination: &opts.Strict}),
 		Before: refuseExpandedPattern(func(args []string) bool {
+			// A real command is on the PATH, and no -- follows it.
 			_, err := exec.LookPath(args[0])
 			return err == nil && !slices.Contains(args, "--")
 		}),
 		Action: func(c *cli.Context) error {
-			if err := o.read(c); err != nil {
+			if err := opts.read(c); err != nil {
 				return err
 			}
-			if err := o.validate(); err != nil {
+			if err := opts.validate(); err != nil {
 				return err
 			}
-			return a.runCommands(c.Context, &o)
+			return a.runCommands(c.Context, &opts)
 		},
 	}
 	cmdline.Reword(c.Flags, "timeout", "10m", "no limit")
@@ -127,7 +128,8 @@ func (o *runOptions) validate() (err error) {
 	if o.template, err = shell.Template(o.Command, o.Shell, o.Bash); err != nil {
 		return templateError(err)
 	}
-	// The command reads the earlier output, so it gets no input as its last argument.
+	// A command without a placeholder usually gets the input as its last argument. Close turns that
+	// off, because a stage reads the earlier output instead.
 	if len(o.From) > 0 {
 		o.template.Close()
 	}
@@ -136,31 +138,31 @@ func (o *runOptions) validate() (err error) {
 }
 
 // runCommands carries out "farm run".
-func (a *actions) runCommands(ctx context.Context, o *runOptions) error {
-	if err := a.chooseInputs(o); err != nil {
+func (a *actions) runCommands(ctx context.Context, opts *runOptions) error {
+	if err := a.chooseInputs(opts); err != nil {
 		return err
 	}
-	release, err := a.followPipe(ctx, &o.jobOptions)
+	release, err := a.followPipe(ctx, &opts.jobOptions)
 	if err != nil {
 		return err
 	}
 	defer release()
-	if o.inputs.Preview {
-		return a.previewRun(ctx, o)
+	if opts.inputs.Preview {
+		return a.previewRun(ctx, opts)
 	}
-	src, err := a.loadFold(o)
+	src, err := a.loadFold(opts)
 	if err != nil {
 		return err
 	}
-	o.display = a.commandDisplay(o.tag)
-	o.checkInput = func(position int64, input json.RawMessage) error { return a.checkLine(o, position, input) }
-	o.checkSpellingAtFarm()
-	o.refuseLostAppends(ctx)
-	o.findUnsent = o.unsentPath
-	if !o.hasNestedOutDir() {
-		defer a.tellOfNestedOutDir(o)
+	opts.display = a.commandDisplay(opts.tag)
+	opts.checkInput = func(position int64, input json.RawMessage) error { return a.checkLine(opts, position, input) }
+	opts.checkSpellingAtFarm()
+	opts.refuseLostAppends(ctx)
+	opts.findUnsent = opts.unsentPath
+	if !opts.hasNestedOutDir() { // explain only a nested folder that this job creates
+		defer a.tellOfNestedOutDir(opts)
 	}
-	return asJobError(a.launch(ctx, &o.jobOptions, src))
+	return asJobError(a.launch(ctx, &opts.jobOptions, src))
 }
 
 // asJobError returns an error of package tasks with "job ID" in place of "map ID", because the user
@@ -183,8 +185,8 @@ func (o *runOptions) hasNestedOutDir() bool {
 
 // tellOfNestedOutDir explains the place of the files that the commands have written into a folder
 // with the name of --out-dir.
-func (a *actions) tellOfNestedOutDir(o *runOptions) {
-	if o.hasNestedOutDir() {
-		a.io.Message(`created files keep their paths below --out-dir, so those in %s/ have arrived in %[1]s/%[1]s/; with "--out-dir ." they arrive in %[1]s/`, filepath.Clean(o.outDir))
+func (a *actions) tellOfNestedOutDir(opts *runOptions) {
+	if opts.hasNestedOutDir() {
+		a.io.Message(`created files keep their paths below --out-dir, so those in %s/ have arrived in %[1]s/%[1]s/; with "--out-dir ." they arrive in %[1]s/`, filepath.Clean(opts.outDir))
 	}
 }

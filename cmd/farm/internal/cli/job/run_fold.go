@@ -13,23 +13,23 @@ import (
 	"farm/tasks"
 )
 
-// loadFold reads and checks the source of the fold. Without one, the namespace must have the
-// function.
-func (a *actions) loadFold(o *runOptions) (work.Source, error) {
-	if o.foldFile == "" {
-		if o.FoldCall != "" {
-			o.check = o.checkFoldFunction
+// loadFold reads and checks the file of --fold-source. Without that flag, the namespace of the fold
+// must already have the function, which is checked once the farm is connected.
+func (a *actions) loadFold(opts *runOptions) (work.Source, error) {
+	if opts.foldFile == "" {
+		if opts.FoldCall != "" {
+			opts.connectedCheck = opts.checkFoldFunction
 		}
 		return work.Source{Name: "command"}, nil
 	}
-	src, err := work.ReadSource(a.io, o.foldFile)
+	src, err := work.ReadSource(a.io, opts.foldFile)
 	if err != nil {
 		return src, err
 	}
-	if _, err := src.CheckProgram("", o.FoldCall); err != nil {
+	if _, err := src.CheckProgram("", opts.FoldCall); err != nil {
 		return src, work.TaskEnd(a.io, src, nil, err, "")
 	}
-	o.Source = src.Text
+	opts.Source = src.Text
 	return src, nil
 }
 
@@ -44,12 +44,19 @@ func (o *runOptions) checkFoldFunction(ctx context.Context, conn *connect.Connec
 		return err
 	}
 	declarations, err := namespace.Declarations(items)
-	if err != nil || slices.ContainsFunc(declarations, func(d namespace.DeclInfo) bool { return d.Key == o.FoldCall }) {
+	if err != nil {
 		return err
 	}
+	if slices.ContainsFunc(declarations, func(d namespace.DeclInfo) bool { return d.Key == o.FoldCall }) {
+		return nil
+	}
 	variables, err := namespace.List(items)
-	if err != nil || slices.ContainsFunc(variables, func(v namespace.VarInfo) bool { return v.Name == o.FoldCall && strings.HasPrefix(v.Type, "func") }) {
+	if err != nil {
 		return err
+	}
+	holdsFunction := func(v namespace.VarInfo) bool { return v.Name == o.FoldCall && strings.HasPrefix(v.Type, "func") }
+	if slices.ContainsFunc(variables, holdsFunction) {
+		return nil
 	}
 	return usage.Errorf("run: namespace %s has no function %s; name the file that declares it with --fold-source FILE.go, or first run \"farm submit --ns %s FILE.go\"",
 		o.FoldNamespace, o.FoldCall, o.FoldNamespace)

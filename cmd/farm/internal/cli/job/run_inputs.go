@@ -21,39 +21,46 @@ import (
 	"farm/tasks"
 )
 
+// This file connects the inputs of "farm run" with its command line: it chooses their format, and
+// previews and checks the line that each input produces.
+
 // chooseInputs decides whether the command has inputs, and how to read them. Only the command line
 // decides, and never the state of standard input, so a script does the same on a terminal, in cron
 // and over ssh.
-func (a *actions) chooseInputs(o *runOptions) error {
-	in := &o.inputs
-	command := commandWith{o.template, in.attached}
-	in.Command, in.sweep.inPlace = command, o.Here
-	detect := in.Format == records.Auto && !in.DescribesTable() && in.Sheet == ""
+func (a *actions) chooseInputs(opts *runOptions) error {
+	in := &opts.inputs
+	command := commandWithAttachments{template: opts.template, attached: in.attached}
+	in.Command = command
+	in.sweep.inPlace = opts.Here
+	detectsFormat := in.Format == records.Auto && !in.DescribesTable() && in.Sheet == ""
+	hasKnownExtension := func(path string) bool { return records.FormatOf(path) != records.Auto }
 	switch {
 	case in.fromFarm:
 		return nil
-	case !in.named && detect && !command.needsInput():
-		in.once = true
-		if mayHaveData(a.io) && !in.stdinHasID && !o.getsProducts {
+	case !in.namedByFlag && detectsFormat && !command.needsInput():
+		in.runsOnce = true
+		if mayHaveData(a.io) && !in.stdinHasID && !opts.getsProducts {
 			a.io.Message("the command has no placeholder, so it runs once; add {} or --in - to run it for each line of standard input")
 		}
-	case in.sweep.given(): // --files and --grid have no format
-	// The placeholders name columns, so each input is a row.
-	case command.needsColumns():
+	case in.sweep.given(): // --files and --grid have no format to choose
+	case command.needsColumns(): // each input is a row
 		in.Type = &records.Type{Kind: records.Map, Name: "a row", Elem: &records.Type{}}
-	case detect && !slices.ContainsFunc(in.Paths, func(path string) bool { return records.FormatOf(path) != records.Auto }):
-		in.Format, in.Encoding = records.Text, cmp.Or(in.Encoding, "utf-8") // a NUL byte must not pass for UTF-16
+	case detectsFormat && !slices.ContainsFunc(in.Paths, hasKnownExtension):
+		// Each line is an input. State the encoding, so that a NUL byte does not pass for UTF-16.
+		in.Format = records.Text
+		in.Encoding = cmp.Or(in.Encoding, "utf-8")
 	}
-	in.Arguments = command.columns
-	if o.tag { // --tag shows the whole row, so keep all columns
+	in.Arguments = command.columns // selects the columns of a table that the job keeps
+	if opts.tag {                  // --tag shows the whole row, so keep all columns
 		in.Arguments = slices.Clone[[]string]
 	}
 	// Try a sample line, so that a wrong command fails before it waits for input.
 	if in.Format == records.Text {
-		if _, err := o.template.Expand(json.RawMessage(`"1"`), 1); err != nil {
+		sample := json.RawMessage(`"1"`)
+		if _, err := opts.template.Expand(sample, 1); err != nil {
 			return templateError(err)
 		}
-		if err := o.checkSpelling(json.RawMessage(`"1"`)); err != nil && o.ID == "" {
+		if err := opts.checkSpelling(sample); err != nil && opts.ID == "" {
 			return templateError(err)
 		}
 	}
@@ -71,33 +78,33 @@ func mayHaveData(streams *console.Streams) bool {
 }
 
 // previewRun prints the command lines of the first inputs.
-func (a *actions) previewRun(ctx context.Context, o *runOptions) error {
+func (a *actions) previewRun(ctx context.Context, opts *runOptions) error {
 	switch {
-	case o.Reuse && len(o.earlierJobs()) > 0:
+	case opts.Reuse && len(opts.earlierJobs()) > 0:
 		a.io.Message("which inputs would run depends on the results of the earlier jobs")
-	case o.Reuse && o.Here:
-		return a.previewReuse(ctx, o)
-	case o.Reuse:
+	case opts.Reuse && opts.Here:
+		return a.previewReuse(ctx, opts)
+	case opts.Reuse:
 		a.io.Message("only a preview with --here can tell which inputs would run")
 	}
-	if o.inputs.fromFarm {
-		return a.previewStage(ctx, &o.jobOptions, func(first iter.Seq2[json.RawMessage, error]) error { return a.printLines(o, first) })
+	if opts.inputs.fromFarm {
+		return a.previewStage(ctx, &opts.jobOptions, func(first iter.Seq2[json.RawMessage, error]) error { return a.printLines(opts, first) })
 	}
-	return a.printLines(o, o.inputs.first(ctx))
+	return a.printLines(opts, opts.inputs.previewInputs(ctx))
 }
 
 // printLines prints the command lines of some inputs, beginning with the first input of the job.
-func (a *actions) printLines(o *runOptions, inputs iter.Seq2[json.RawMessage, error]) error {
-	number := int64(0)
+func (a *actions) printLines(opts *runOptions, inputs iter.Seq2[json.RawMessage, error]) error {
+	position := int64(0)
 	for input, err := range inputs {
 		if err != nil {
 			return err
 		}
-		line, err := o.template.Preview(input, number+1)
-		if err := cmp.Or(err, o.checkSpelling(input)); err != nil {
-			return templateError(fmt.Errorf("%s: %w", warning.InputName(uint64(number)), err))
+		line, err := opts.template.Preview(input, position+1)
+		if err := cmp.Or(err, opts.checkSpelling(input)); err != nil {
+			return templateError(fmt.Errorf("%s: %w", warning.InputName(uint64(position)), err))
 		}
-		number++
+		position++
 		if a.io.OutTerm {
 			line = present.Visible(line)
 		}
@@ -107,48 +114,49 @@ func (a *actions) printLines(o *runOptions, inputs iter.Seq2[json.RawMessage, er
 }
 
 // checkLine returns an error if the placeholders cannot be filled for an input, or if checkSpelling
-// refuses the line. With --id, it keeps the second kind of error in o.misspelt, because that error
-// counts only for a new job.
-func (a *actions) checkLine(o *runOptions, position int64, input json.RawMessage) error {
-	if position == 0 && o.Shell && !o.getsProducts {
-		if shared, err := work.SharedFiles(o.shared); err == nil {
-			work.WarnOfMissingPrograms(a.io, o.Command, shared, o.Grants)
+// refuses the line. With --id, it keeps the second kind of error in opts.spellingErr, because that
+// error counts only for a new job.
+func (a *actions) checkLine(opts *runOptions, position int64, input json.RawMessage) error {
+	if position == 0 && opts.Shell && !opts.getsProducts {
+		if shared, err := work.SharedFiles(opts.sharedFiles); err == nil {
+			work.WarnOfMissingPrograms(a.io, opts.Command, shared, opts.Grants)
 		}
 	}
 	atInput := func(err error) error {
 		return templateError(fmt.Errorf("%s: %w", warning.InputName(uint64(position)), err))
 	}
-	if _, err := o.template.Expand(input, position+1); err != nil {
-		if position > 0 && !o.inputs.sweep.given() && !o.inputs.fromFarm {
+	if _, err := opts.template.Expand(input, position+1); err != nil {
+		if position > 0 && !opts.inputs.sweep.given() && !opts.inputs.fromFarm {
 			err = fmt.Errorf("%w; --rows unfit=skip leaves out such records", err)
 		}
 		return atInput(err)
 	}
-	switch err := o.checkSpelling(input); {
-	case err == nil:
-	case o.ID == "":
-		return atInput(err)
-	case o.misspelt == nil:
-		o.misspelt = atInput(err)
+	if err := opts.checkSpelling(input); err != nil {
+		if opts.ID == "" {
+			return atInput(err)
+		}
+		if opts.spellingErr == nil {
+			opts.spellingErr = atInput(err)
+		}
 	}
 	return nil
 }
 
-// checkSpellingAtFarm extends o.check, so that it returns o.misspelt for a new job. A job that
-// already has tasks must keep its command line, because a corrected line would conflict with its
-// ID.
+// checkSpellingAtFarm extends o.connectedCheck, so that it returns o.spellingErr for a new job. A
+// job that already has tasks must keep its command line, because a corrected line would conflict
+// with its ID.
 func (o *runOptions) checkSpellingAtFarm() {
-	others := o.check
-	o.check = func(ctx context.Context, conn *connect.Connection) error {
-		if o.misspelt != nil {
+	nextCheck := o.connectedCheck
+	o.connectedCheck = func(ctx context.Context, conn *connect.Connection) error {
+		if o.spellingErr != nil {
 			if job, err := conn.JobHandle(o.ID).Get(ctx); err != nil || job.Total == 0 {
-				return o.misspelt
+				return o.spellingErr
 			}
 		}
-		if others == nil {
+		if nextCheck == nil {
 			return nil
 		}
-		return others(ctx, conn)
+		return nextCheck(ctx, conn)
 	}
 }
 

@@ -15,8 +15,8 @@ import (
 	"farm/tasks"
 )
 
-// commandDisplay returns the display for commands. It passes both streams of each command on. With
-// tag, each line begins with the input.
+// commandDisplay returns the display that prints the standard output and standard error of each
+// run. With tag (--tag), each line begins with the input.
 func (a *actions) commandDisplay(tag bool) display {
 	return display{
 		text: func(w io.Writer, r tasks.InputResult) error {
@@ -26,9 +26,9 @@ func (a *actions) commandDisplay(tag bool) display {
 			}
 			return writeOutput(w, r, out, tag)
 		},
-		cell:       outputAsCell,
-		cellSchema: &records.Schema{Kind: records.String, Printed: true},
-		each:       func(r tasks.InputResult) { a.printStderr(r, tag) },
+		cell:         outputAsCell,
+		cellSchema:   &records.Schema{Kind: records.String, Printed: true},
+		afterSuccess: func(r tasks.InputResult) { a.printStderr(r, tag) },
 		failure: func(e *tasks.InputError) {
 			if errors.Is(e, tasks.ErrSkipped) {
 				a.io.Message("%s was skipped: %s", describeFailed(e), e.Err.Message)
@@ -44,22 +44,22 @@ func (a *actions) commandDisplay(tag bool) display {
 }
 
 // printStderr passes on the standard error of an input.
-func (a *actions) printStderr(r tasks.InputResult, tag bool) {
+func (a *actions) printStderr(result tasks.InputResult, tag bool) {
 	// Of long output, farm keeps the beginning in Stderr and the end in StderrEnd.
-	if r.StderrCut && !strings.HasSuffix(r.Stderr, "\n") {
-		r.Stderr += "\n"
+	if result.StderrCut && !strings.HasSuffix(result.Stderr, "\n") {
+		result.Stderr += "\n"
 	}
-	if r.Stderr != "" {
-		_ = writeOutput(a.io.TextErr(), r, []byte(r.Stderr), tag) // there is no other place to report this
+	if result.Stderr != "" {
+		_ = writeOutput(a.io.TextErr(), result, []byte(result.Stderr), tag) // there is no other place to report this
 	}
-	if r.StderrCut && r.StderrInputs > 1 {
+	if result.StderrCut && result.StderrInputs > 1 {
 		a.io.Message("the %d inputs in the batch of task %s together wrote more to standard error than farm keeps; "+
-			"in a job with --chunk 1, each input has that limit for itself", r.StderrInputs, r.Task)
-	} else if r.StderrCut {
-		a.io.Message("%s wrote more to standard error than farm keeps; redirect it to a file, and get that with --out-dir", nameOf(r))
+			"in a job with --chunk 1, each input has that limit for itself", result.StderrInputs, result.Task)
+	} else if result.StderrCut {
+		a.io.Message("%s wrote more to standard error than farm keeps; redirect it to a file, and get that with --out-dir", outcomeName(result))
 	}
-	if r.StderrEnd != "" {
-		_ = writeOutput(a.io.TextErr(), r, []byte(strings.TrimSuffix(r.StderrEnd, "\n")+"\n"), tag)
+	if result.StderrEnd != "" {
+		_ = writeOutput(a.io.TextErr(), result, []byte(strings.TrimSuffix(result.StderrEnd, "\n")+"\n"), tag)
 	}
 }
 

@@ -11,6 +11,9 @@ import (
 	"farm/tasks"
 )
 
+// This file has --speculate, which gives a slow input a second attempt on an idle worker, and
+// reports the extra work of these attempts.
+
 func speculateFlag() cli.Flag {
 	return &cli.BoolFlag{Name: "speculate",
 		Usage: "give an input that runs much longer than the others a second attempt on an idle worker, and take the first result. " +
@@ -18,7 +21,7 @@ func speculateFlag() cli.Flag {
 			"--speculate=false turns it off"}
 }
 
-// speculateValue returns Map.Speculate for speculateFlag.
+// speculateValue returns the value of --speculate for Map.Speculate, or nil if the flag is not set.
 func speculateValue(c *cli.Context) *bool {
 	if !c.IsSet("speculate") {
 		return nil
@@ -26,8 +29,9 @@ func speculateValue(c *cli.Context) *bool {
 	return new(c.Bool("speculate"))
 }
 
-// tellOfIdleSpeculation tells the user if --speculate has no effect on a job.
-func (a *actions) tellOfIdleSpeculation(m *tasks.Map) {
+// tellIfNoSpeculation tells the user if --speculate has no effect, because the job has a grant to
+// write to a folder of the workers.
+func (a *actions) tellIfNoSpeculation(m *tasks.Map) {
 	if m.Speculate != nil && *m.Speculate && kinds.AsksToWrite(m.Grants) {
 		a.io.Message("%s", warning.NoSecondAttempts)
 	}

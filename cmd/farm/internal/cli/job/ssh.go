@@ -19,6 +19,9 @@ import (
 	"farm/tasks"
 )
 
+// With --ssh, a command starts workers on other hosts for as long as it runs. These workers, like
+// those of --slurm, are its fleet.
+
 // sshLabel is the label of the workers that a job starts.
 const sshLabel = "via=ssh"
 
@@ -29,27 +32,28 @@ func sshFlag(hosts *[]string) cli.Flag {
 // hasFleet reports whether the command starts workers on other machines.
 func (o *jobOptions) hasFleet() bool { return len(o.hosts) > 0 || o.slurm.Used }
 
-// fleetConfig describes the workers that a job starts, which get some labels.
-func (a *actions) fleetConfig(o *jobOptions, labels ...string) remote.Config {
+// fleetConfig returns the configuration of the workers that a job starts with --ssh or --slurm.
+// Each label has the form KEY=VALUE.
+func (a *actions) fleetConfig(opts *jobOptions, labels ...string) remote.Config {
 	flags := []string{"--log-level=warn"}
 	for _, label := range labels {
 		flags = append(flags, "--label="+label)
 	}
-	if kind := o.kind(); kind != kinds.Cell {
+	if kind := opts.kind(); kind != kinds.Cell {
 		flags = append(flags, "--allow="+kind.Plural())
 	}
-	return remote.Config{Hosts: o.hosts, Flags: flags, NoSandbox: o.noSandbox, Notify: func(n remote.Notice) { a.io.Message("%s", o.noticeText(n)) }}
+	return remote.Config{Hosts: opts.hosts, Flags: flags, NoSandbox: opts.noSandbox, Notify: func(n remote.Notice) { a.io.Message("%s", opts.noticeText(n)) }}
 }
 
 // startHosts starts workers for a job on the hosts of --ssh, and waits until the job can begin. The
 // caller must close the fleet.
-func (a *actions) startHosts(ctx context.Context, conn *connect.Connection, o *jobOptions) (*remote.Fleet, error) {
-	fleet, err := remote.Start(ctx, conn.Client, a.fleetConfig(o, sshLabel))
+func (a *actions) startHosts(ctx context.Context, conn *connect.Connection, opts *jobOptions) (*remote.Fleet, error) {
+	fleet, err := remote.Start(ctx, conn.Client, a.fleetConfig(opts, sshLabel))
 	if err != nil {
 		return nil, err
 	}
-	s, err := conn.Status(ctx)
-	canBeginElsewhere := err == nil && slices.ContainsFunc(s.Workers, o.canBeginOn)
+	status, err := conn.Status(ctx)
+	canBeginElsewhere := err == nil && slices.ContainsFunc(status.Workers, opts.canBeginOn)
 	gaveUp, err := fleet.Await(ctx, canBeginElsewhere)
 	if err != nil {
 		fleet.Close()
@@ -62,12 +66,12 @@ func (a *actions) startHosts(ctx context.Context, conn *connect.Connection, o *j
 	return fleet, nil
 }
 
-// canBeginOn reports whether a worker may be able to run the job if its hosts stall. A program is
-// built for the architectures of the existing workers, so the worker must have the architecture of
-// the hosts, which is that of this binary.
+// canBeginOn reports whether an existing worker may be able to run the job if the hosts of --ssh
+// stall. A program is built for the architectures of the existing workers, so the worker must have
+// the architecture of the hosts, which is that of this binary.
 func (o *jobOptions) canBeginOn(w tasks.WorkerStatus) bool {
 	for name, value := range o.Labels {
-		if own, has := w.Labels[name]; !has || own != value {
+		if actual, ok := w.Labels[name]; !ok || actual != value {
 			return false
 		}
 	}
@@ -76,6 +80,7 @@ func (o *jobOptions) canBeginOn(w tasks.WorkerStatus) bool {
 			return false
 		}
 	}
+	// With --here, only the workers of a local farm are sure to see the user's folder.
 	_, hasLocalFarm := datafolder.FindLocal()
 	seesFolder := !o.Here || (hasLocalFarm && o.addr == "")
 	likeHosts := o.kind() != kinds.Program || w.Arch == runtime.GOARCH
@@ -90,16 +95,17 @@ var workerFlag = regexp.MustCompile(`--(work-dir|folder-size|no-sandbox)\b`)
 
 // noticeText returns a notice, and says how to follow its advice about a flag of the worker.
 func (o *jobOptions) noticeText(n remote.Notice) string {
-	flag := workerFlag.FindStringSubmatch(n.Text)
-	if flag == nil || (flag[1] == "no-sandbox" && o.kind() == kinds.Command) {
+	flag := workerFlag.FindString(n.Text)
+	commandHasFlag := flag == "--no-sandbox" && o.kind() == kinds.Command
+	if flag == "" || commandHasFlag {
 		return n.String()
 	}
-	variable := "FARM_WORKER_" + strings.ToUpper(strings.ReplaceAll(flag[1], "-", "_"))
+	variable := "FARM_WORKER_" + strings.ToUpper(strings.ReplaceAll(strings.TrimPrefix(flag, "--"), "-", "_"))
 	place := "in ~/.bashrc on that host"
 	if o.slurm.Used {
 		place = "before you start it"
 	}
-	return fmt.Sprintf(`%v (%s is a flag of "farm worker"; for this command, export %s %s)`, n, flag[0], variable, place)
+	return fmt.Sprintf(`%v (%s is a flag of "farm worker"; for this command, export %s %s)`, n, flag, variable, place)
 }
 
 // expectedHosts returns the hosts of --ssh whose workers are on their way.
@@ -113,9 +119,9 @@ func (a *actions) expectedHosts() []string {
 // maxNamedHosts limits the hosts in a remedy.
 const maxNamedHosts = 5
 
-// awaitHosts replaces the advice to start a worker, if the command itself is bringing workers on
-// some hosts.
-func awaitHosts(w *tasks.JobWait, hosts []string) {
+// explainHostsWait rewrites the remedy for a job that lacks a suitable worker, if the command is
+// still connecting hosts of --ssh.
+func explainHostsWait(w *tasks.JobWait, hosts []string) {
 	curable := []waiting.Cause{waiting.NoWorker, waiting.Kind, waiting.Label, waiting.Folder, waiting.CPUs, waiting.Memory, waiting.Resource}
 	if len(hosts) == 0 || !slices.Contains(curable, waiting.Cause(w.Cause)) {
 		return

@@ -43,7 +43,7 @@ func TestAdviceWithHosts(t *testing.T) {
 		{"paused", "lab1", "act"},
 	} {
 		w := tasks.JobWait{Cause: c.cause, Remedy: "act"}
-		awaitHosts(&w, strings.Fields(c.hosts))
+		explainHostsWait(&w, strings.Fields(c.hosts))
 		if w.Remedy != c.want {
 			t.Errorf("%+v: %s", c, w.Remedy)
 		}

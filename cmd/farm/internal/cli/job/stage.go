@@ -20,28 +20,31 @@ import (
 	"farm/tasks"
 )
 
-// This file has what "farm run" and "farm map" do for a stage of a pipeline before it starts.
-// Package tasks checks the earlier jobs.
+// This file prepares a stage of a pipeline, which is a job that names earlier jobs with --from,
+// --from-all or --after. The ID of an earlier job can come through a shell pipe. Package tasks
+// makes most checks of the earlier jobs.
 
-// piped stands for the job whose ID is on standard input.
-const piped = "-"
+// pipedID stands for the job whose ID is on standard input.
+const pipedID = "-"
 
 // pipeLead is the time by which one command of a shell pipe can start before another.
 const pipeLead = time.Second
 
-// maxPiped is the number of bytes of standard input that can belong to an ID.
-const maxPiped = 4096
+// maxPipedBytes is the number of bytes of standard input that can belong to an ID.
+const maxPipedBytes = 4096
 
 // stageFlags returns the flags that name earlier jobs.
 func (o *jobOptions) stageFlags() []cli.Flag {
-	each, all := "Its output is the standard input, and its created files are in the folder", "with all its outputs in order as standard input, and all its created files"
+	fromHelp := "Its output is the standard input, and its created files are in the folder"
+	fromAllHelp := "with all its outputs in order as standard input, and all its created files"
 	if o.verb == "map" {
-		each, all = "The function gets its result", "and pass all its results as a slice"
+		fromHelp = "The function gets its result"
+		fromAllHelp = "and pass all its results as a slice"
 	}
 	return []cli.Flag{
-		cmdline.RepeatedFlag("from", "take the inputs of the earlier `JOB`, and run each as soon as it has succeeded there. "+each+
+		cmdline.RepeatedFlag("from", "take the inputs of the earlier `JOB`, and run each as soon as it has succeeded there. "+fromHelp+
 			". - reads the ID from standard input; several --from join their jobs", &o.From),
-		cmdline.RepeatedFlag("from-all", "run when the earlier `JOB` has succeeded, "+all+". JOB can be -; may be repeated", &o.FromAll),
+		cmdline.RepeatedFlag("from-all", "run when the earlier `JOB` has succeeded, "+fromAllHelp+". JOB can be -; may be repeated", &o.FromAll),
 		cmdline.RepeatedFlag("after", "run when the earlier `JOB` has succeeded, without its results. JOB can be -; may be repeated", &o.After),
 	}
 }
@@ -53,18 +56,19 @@ func (o *jobOptions) earlierJobs() []string { return slices.Concat(o.From, o.Fro
 // inputs come from.
 func (o *jobOptions) readStage(c *cli.Context) error {
 	in := &o.inputs
-	in.stdinHasID = slices.Contains(o.earlierJobs(), piped)
+	in.stdinHasID = slices.Contains(o.earlierJobs(), pipedID)
 	o.getsProducts = len(o.From)+len(o.FromAll) > 0
+	// With only --from-all, a command can have inputs of its own, but a function cannot.
 	in.fromFarm = len(o.From) > 0 || (o.getsProducts && o.verb == "map")
 	switch {
 	case slices.Contains(o.earlierJobs(), ""):
 		return usage.Errorf("%s: the ID of an earlier job is empty; the command that was to print it has failed", o.verb)
 	case !in.fromFarm:
 		return nil
-	case in.named && len(o.From) > 0:
+	case in.namedByFlag && len(o.From) > 0:
 		return usage.Errorf("%s: --from takes the inputs of the earlier job, so leave out --in, --files and --grid; "+
 			"--from-all and --after go with inputs of a command's own", o.verb)
-	case in.named:
+	case in.namedByFlag:
 		return usage.Errorf("map: with --from-all the function gets the results in place of an input, so leave out --in, --files and --grid; " +
 			"--from adds the result of each input of another job")
 	}
@@ -74,14 +78,14 @@ func (o *jobOptions) readStage(c *cli.Context) error {
 // followPipe replaces - among the earlier jobs by the ID on standard input. It reads to the end, so
 // a command never starts before the earlier one has succeeded in submitting its job. The caller
 // must call release when it no longer needs the farm.
-func (a *actions) followPipe(ctx context.Context, o *jobOptions) (release func(), err error) {
+func (a *actions) followPipe(ctx context.Context, opts *jobOptions) (release func(), err error) {
 	read := func() error {
-		o.pipeBegan = time.Now().Add(-pipeLead)
-		id, err := a.readID(ctx, o.verb)
-		o.pipedJob = id
-		for _, jobs := range [][]string{o.From, o.FromAll, o.After} {
+		opts.pipeBegan = time.Now().Add(-pipeLead)
+		id, err := a.readID(ctx, opts.verb)
+		opts.pipedJob = id
+		for _, jobs := range [][]string{opts.From, opts.FromAll, opts.After} {
 			for i := range jobs {
-				if jobs[i] == piped {
+				if jobs[i] == pipedID {
 					jobs[i] = id
 				}
 			}
@@ -89,15 +93,15 @@ func (a *actions) followPipe(ctx context.Context, o *jobOptions) (release func()
 		return err
 	}
 	switch {
-	case !o.inputs.stdinHasID:
+	case !opts.inputs.stdinHasID:
 		return func() {}, nil
-	case o.inputs.fromStdin():
+	case opts.inputs.fromStdin():
 		return nil, usage.Errorf("%s: standard input has the ID of the earlier job, so name the inputs with --in FILE, --files or --grid, "+
-			"or take those of that job with --from", o.verb)
-	case o.noSandbox: // the command must start its own farm, and cannot take over the pipe's
+			"or take those of that job with --from", opts.verb)
+	case opts.noSandbox: // the command must start its own farm, and cannot take over the pipe's
 		return func() {}, read()
 	}
-	return a.farm.FollowPipe(ctx, o.addr, read)
+	return a.farm.FollowPipe(ctx, opts.addr, read)
 }
 
 // readID returns the one word on standard input.
@@ -109,7 +113,7 @@ func (a *actions) readID(ctx context.Context, verb string) (string, error) {
 	done := make(chan error, 1)
 	go func() { // a read cannot be interrupted, so it runs in a goroutine
 		var err error
-		data, err = io.ReadAll(io.LimitReader(a.io.In, maxPiped))
+		data, err = io.ReadAll(io.LimitReader(a.io.In, maxPipedBytes))
 		done <- err
 	}()
 	select {
@@ -133,42 +137,42 @@ func (a *actions) readID(ctx context.Context, verb string) (string, error) {
 
 // checkStage makes the checks of a stage that only the command can make. It counts the inputs that
 // come from the farm.
-func (a *actions) checkStage(ctx context.Context, conn *connect.Connection, o *jobOptions, in *datafile.Inputs) error {
-	for i, id := range o.earlierJobs() {
-		j, err := conn.JobHandle(id).Get(ctx)
+func (a *actions) checkStage(ctx context.Context, conn *connect.Connection, opts *jobOptions, in *datafile.Inputs) error {
+	for i, id := range opts.earlierJobs() {
+		earlier, err := conn.JobHandle(id).Get(ctx)
 		if err != nil {
-			return nil //nolint:nilerr // the map explains it
+			return nil //nolint:nilerr // package tasks reports the error when it starts the job
 		}
-		if o.hasFleet() && j.Finished.IsZero() {
+		if opts.hasFleet() && earlier.Finished.IsZero() {
 			return usage.Errorf(`%s: the workers of %s would serve only this stage, but job %s has not ended. Start "farm worker %[2]s" for the whole `+
-				`pipeline and leave the flag out here, or run the earlier stages to their end first`, o.verb, o.slurm.FleetFlag(), id)
+				`pipeline and leave the flag out here, or run the earlier stages to their end first`, opts.verb, opts.slurm.FleetFlag(), id)
 		}
-		if i == 0 && len(o.From) > 0 {
-			in.Total = int64(j.Inputs)
+		if i == 0 && len(opts.From) > 0 { // the stage has the inputs of the first job of --from
+			in.Total = int64(earlier.Inputs)
 		}
 		// A local farm holds (pauses) the jobs of earlier commands when it starts.
-		if err := a.farm.ContinueHeld(ctx, conn.Client, j); err != nil {
+		if err := a.farm.ContinueHeld(ctx, conn.Client, earlier); err != nil {
 			return err
 		}
 	}
-	if !o.inputs.fromFarm || o.checkInput == nil {
+	if !opts.inputs.fromFarm || opts.checkInput == nil {
 		return nil
 	}
-	return o.inputs.checkAll(ctx, conn.Map(o.Map, nil).Inputs(ctx), o.checkInput)
+	return opts.inputs.checkAll(ctx, conn.Map(opts.Map, nil).Inputs(ctx), opts.checkInput)
 }
 
 // previewStage passes the first inputs of a stage to show. It creates no farm.
-func (a *actions) previewStage(ctx context.Context, o *jobOptions, show func(iter.Seq2[json.RawMessage, error]) error) error {
+func (a *actions) previewStage(ctx context.Context, opts *jobOptions, show func(iter.Seq2[json.RawMessage, error]) error) error {
 	a.farm.OnlyReads = true
-	conn, err := a.farm.Connect(ctx, o.addr)
+	conn, err := a.farm.Connect(ctx, opts.addr)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
-	if len(o.From) > 0 {
-		if j, err := conn.JobHandle(o.From[0]).Get(ctx); err == nil {
+	if len(opts.From) > 0 {
+		if j, err := conn.JobHandle(opts.From[0]).Get(ctx); err == nil {
 			a.io.Message("the job has the %d %s of job %s", j.Inputs, present.Noun(int(j.Inputs), "input"), j.ID)
 		}
 	}
-	return show(datafile.Head(conn.Map(tasks.Map{From: o.From, FromAll: o.FromAll}, nil).Inputs(ctx)))
+	return show(datafile.Head(conn.Map(tasks.Map{From: opts.From, FromAll: opts.FromAll}, nil).Inputs(ctx)))
 }

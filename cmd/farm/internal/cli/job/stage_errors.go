@@ -14,28 +14,31 @@ import (
 	"farm/tasks"
 )
 
+// This file handles the end of a stage of a pipeline. It traces skipped inputs back to the earlier
+// job in which they have failed, and decides what becomes of unfinished earlier jobs.
+
 // skippedError returns the error of a stage that has skipped the input at a position, because an
 // earlier job has no result for it. The error names the original failure and the remedies.
-func skippedError(ctx context.Context, conn *connect.Connection, stage string, position uint64) error {
-	retry := fmt.Sprintf(`"farm job retry %s" finishes the whole pipeline`, stage)
-	job, cause, err := conn.JobHandle(stage).FirstCause(ctx, position)
+func skippedError(ctx context.Context, conn *connect.Connection, stageID string, position uint64) error {
+	retry := fmt.Sprintf(`"farm job retry %s" finishes the whole pipeline`, stageID)
+	causeJob, cause, err := conn.JobHandle(stageID).FirstCause(ctx, position)
 	switch {
 	case err != nil:
-		return fmt.Errorf("job %s has skipped %s, for which an earlier job had no result; %s", stage, warning.InputName(position), retry)
+		return fmt.Errorf("job %s has skipped %s, for which an earlier job had no result; %s", stageID, warning.InputName(position), retry)
 	case cause == nil:
-		return fmt.Errorf(`job %s has not run, because job %s has not succeeded; "farm job show %[2]s" has the reason`, stage, job)
+		return fmt.Errorf(`job %s has not run, because job %s has not succeeded; "farm job show %[2]s" has the reason`, stageID, causeJob)
 	case errors.Is(cause, tasks.ErrCancelled):
-		return fmt.Errorf("job %s lacks results, because %s was cancelled in job %s; %s", stage, describeFailed(cause), job, retry)
+		return fmt.Errorf("job %s lacks results, because %s was cancelled in job %s; %s", stageID, describeFailed(cause), causeJob, retry)
 	}
-	if j, err := conn.InspectJob(ctx, job); err == nil { // a generated ID does not tell the user which stage it is
-		job += " (" + present.Visible(shortenText(cmp.Or(j.Command, j.Call))) + ")"
+	if j, err := conn.InspectJob(ctx, causeJob); err == nil { // a generated ID does not tell the user which stage it is
+		causeJob += " (" + present.Visible(shortenText(cmp.Or(j.Command, j.Call))) + ")"
 	}
 	reason := failureText(cause.Err)
 	if cause.Err != nil && cause.Err.Kind == "exit" { // the message already has the word "exit"
 		reason = cause.Err.Message
 	}
 	return fmt.Errorf("job %s lacks results, because %s has failed in job %s: %s\nAfter a repair, repeat the pipeline. After a passing fault, %s",
-		stage, describeFailed(cause), job, strings.TrimSpace(reason), retry)
+		stageID, describeFailed(cause), causeJob, strings.TrimSpace(reason), retry)
 }
 
 // describeFailed names what has failed, with the value of an input.
@@ -51,20 +54,21 @@ func describeFailed(e *tasks.InputError) string {
 	return fmt.Sprintf("%s, %s,", warning.InputName(e.Position), shortenText(string(e.Input)))
 }
 
-// withFirstCause returns the error of a job with failed inputs. If it has skipped one of them, that
-// error names the first cause.
-func (a *actions) withFirstCause(ctx context.Context, conn *connect.Connection, job string, r *resultFile, failed error) error {
-	if r.sideEvents.firstSkipped == nil {
-		return failed
+// withFirstCause returns the error of a job whose inputs lack results, which is usually failedErr.
+// If the job has skipped an input, it prints failedErr, and returns an error that names the failure
+// in the earlier job.
+func (a *actions) withFirstCause(ctx context.Context, conn *connect.Connection, jobID string, results *resultFile, failedErr error) error {
+	if results.sideEvents.firstSkipped == nil {
+		return failedErr
 	}
-	a.io.Message("%v", failed)
-	return skippedError(ctx, conn, job, *r.sideEvents.firstSkipped)
+	a.io.Message("%v", failedErr)
+	return skippedError(ctx, conn, jobID, *results.sideEvents.firstSkipped)
 }
 
 // adviseEndOfStage tells the user, after a signal, how to continue a stage that has all its inputs.
 // For any other job it prints nothing, and reports false.
 func (a *actions) adviseEndOfStage(ctx context.Context, conn *connect.Connection, id string) bool {
-	isDetached := detached(ctx)
+	isDetached := isDetached(ctx)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cancelTimeout)
 	defer cancel()
 	j, err := conn.InspectJob(ctx, id)
@@ -89,23 +93,24 @@ func (a *actions) adviseEndOfStage(ctx context.Context, conn *connect.Connection
 //
 // A job always goes on if another stage waits for it. So does a job that is older than the pipe,
 // such as one whose ID is in a shell variable, because the repeated pipe needs it.
-func (a *actions) leaveEarlierJobs(ctx context.Context, conn *connect.Connection, o *jobOptions, failure error) {
-	if detached(ctx) || errors.Is(failure, tasks.ErrUnavailable) || (o.detach && failure == nil) {
+func (a *actions) leaveEarlierJobs(ctx context.Context, conn *connect.Connection, opts *jobOptions, failure error) {
+	if isDetached(ctx) || errors.Is(failure, tasks.ErrUnavailable) || (opts.detach && failure == nil) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cancelTimeout)
 	defer cancel()
 	var running, cancelled []string
-	for _, id := range o.earlierJobs() {
+	for _, id := range opts.earlierJobs() {
 		j, err := conn.InspectJob(ctx, id)
 		if err != nil { // the map itself has reported it
 			continue
 		}
+		// Later stages come first, so that a cancelled stage no longer keeps its earlier jobs.
 		for _, earlier := range slices.Backward(append(connect.StagesBefore(j), j)) {
-			if !goesOn(earlier) || slices.Contains(running, earlier.ID) {
+			if !isOngoing(earlier) || slices.Contains(running, earlier.ID) {
 				continue
 			}
-			isOfPipe := id == o.pipedJob && earlier.Created.After(o.pipeBegan)
+			isOfPipe := id == opts.pipedJob && earlier.Created.After(opts.pipeBegan)
 			// Only a job with --here has a Folder.
 			isInTheWay := failure != nil && isOfPipe && (conn.IsTemporary() || earlier.Folder != "")
 			if isInTheWay && !mayBeAwaited(ctx, conn, earlier.ID, cancelled) {
@@ -135,12 +140,12 @@ func (a *actions) leaveEarlierJobs(ctx context.Context, conn *connect.Connection
 func mayBeAwaited(ctx context.Context, conn *connect.Connection, id string, cancelled []string) bool {
 	j, err := conn.InspectJob(ctx, id)
 	return err != nil || slices.ContainsFunc(j.Stages(), func(later *tasks.Job) bool {
-		return goesOn(later) && !slices.Contains(cancelled, later.ID) && slices.Contains(slices.Concat(later.Earlier()), id)
+		return isOngoing(later) && !slices.Contains(cancelled, later.ID) && slices.Contains(slices.Concat(later.Earlier()), id)
 	})
 }
 
-// goesOn reports whether a job has neither ended nor begun to end.
-func goesOn(j *tasks.Job) bool { return j.Finished.IsZero() && !j.Cancelling && j.Stopped == "" }
+// isOngoing reports whether a job has neither ended nor begun to end.
+func isOngoing(j *tasks.Job) bool { return j.Finished.IsZero() && !j.Cancelling && j.Stopped == "" }
 
 // tellOfPipeline reports at the end of a stage what the jobs of its pipeline have reused.
 func (a *actions) tellOfPipeline(ctx context.Context, conn *connect.Connection, id string) {

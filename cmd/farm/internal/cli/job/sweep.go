@@ -20,11 +20,12 @@ import (
 const fileColumn = "file"
 
 // sweep has the inputs that --files and --grid describe: each file with each combination of values.
+// Each --grid is one axis of a grid, and the files are a further axis.
 type sweep struct {
 	patterns []string
 	axes     []*grid.Axis
 	asText   bool // the values stay as the user has typed them
-	inPlace  bool // no file travels, so the paths stay as the patterns give them
+	inPlace  bool // --here sends no file, so the paths stay as the patterns give them
 
 	// open sets these fields if there are patterns. They become tasks.Map.InputDir and InputFiles.
 	dir     string
@@ -54,63 +55,75 @@ func (s *sweep) flags() []cli.Flag {
 
 func (s *sweep) given() bool { return len(s.patterns)+len(s.axes) > 0 }
 
-// flag returns the flag for messages.
-func (s *sweep) flag() string {
+// flagName returns the flag for messages.
+func (s *sweep) flagName() string {
 	if len(s.axes) == 0 {
 		return "--files"
 	}
 	return "--grid"
 }
 
-// open checks the values against the type of the inputs, which can be nil, and finds the files.
-func (s *sweep) open(streams *console.Streams, o *records.ReaderOptions) (in datafile.Inputs, err error) {
-	t := o.Type
+// open finds the files, and returns all combinations as inputs. It checks the values against
+// opts.Type, the type of the inputs, which can be nil.
+func (s *sweep) open(streams *console.Streams, opts *records.ReaderOptions) (in datafile.Inputs, err error) {
+	const pathColumn = 0 // the files are the first axis
+	inputType := opts.Type
 	var names []string
-	for _, a := range s.axes {
-		names = append(names, a.Name)
+	for _, axis := range s.axes {
+		names = append(names, axis.Name)
 	}
 	axes := s.axes
 	if len(s.patterns) > 0 {
-		var paths []string
-		if s.inPlace {
-			paths, err = datafile.SelectInPlace(streams, s.patterns)
-		} else {
-			s.dir, paths, err = datafile.Select(streams, s.patterns)
-		}
+		paths, err := s.selectFiles(streams)
 		if err != nil {
 			return in, err
 		}
-		for i, path := range paths {
-			if path[0] == '-' { // a command would take it for an option
-				paths[i] = "./" + path
+		if len(axes) == 0 && (inputType == nil || inputType.Kind == records.Any) { // the input is the bare path
+			inputType = &records.Type{Kind: records.String}
+		}
+		axes = slices.Insert(slices.Clone(axes), 0, grid.Texts(nameOfPath(inputType, names), paths))
+		names = slices.Insert(names, 0, axes[0].Name)
+		if columns, err := records.NewColumns(names, inputType, nil); err == nil {
+			if pathType := columns.Type(pathColumn); pathType.Kind != records.String && pathType.Kind != records.Any {
+				return in, usage.Errorf("--files: the function gets the path of each file, so it must take a string and not %s; os.ReadFile reads the file", pathType.Name)
 			}
 		}
-		if len(axes) == 0 && (t == nil || t.Kind == records.Any) {
-			t = &records.Type{Kind: records.String}
-		}
-		axes = slices.Insert(slices.Clone(axes), 0, grid.Texts(nameOfPath(t, names), paths))
-		names = slices.Insert(names, 0, axes[0].Name)
-		// The path is the first column.
-		if c, err := records.NewColumns(names, t, nil); err == nil && c.Type(0).Kind != records.String && c.Type(0).Kind != records.Any {
-			return in, usage.Errorf("--files: the function gets the path of each file, so it must take a string and not %s; os.ReadFile reads the file", c.Type(0).Name)
-		}
 	}
-	g, err := grid.New(axes, grid.Options{Type: t, AsText: s.asText, Missing: o.Missing, DurationUnit: o.DurationUnit})
+	combinations, err := grid.New(axes, grid.Options{Type: inputType, AsText: s.asText, Missing: opts.Missing, DurationUnit: opts.DurationUnit})
 	if errors.Is(err, records.ErrLimit) {
-		return in, refusedIfLimit(err)
+		return in, asLimitError(err)
 	}
 	if err == nil {
-		err = t.RequireValues(names, o.Zero)
+		err = inputType.RequireValues(names, opts.Zero)
 	}
 	if err != nil {
-		return in, usage.Errorf("%s: %v", s.flag(), err)
+		return in, usage.Errorf("%s: %v", s.flagName(), err)
 	}
 	if len(s.patterns) > 0 {
 		s.filesOf = func(input json.RawMessage) ([]string, error) {
-			return []string{strings.TrimPrefix(records.CellOf(g.Columns.Value(input, 0)).Text, "./")}, nil
+			path := records.CellOf(combinations.Columns.Value(input, pathColumn)).Text
+			return []string{strings.TrimPrefix(path, "./")}, nil
 		}
 	}
-	return datafile.Inputs{Lines: g.Inputs, Total: g.Len()}, nil
+	return datafile.Inputs{Lines: combinations.Inputs, Total: combinations.Len()}, nil
+}
+
+// selectFiles returns the paths that match the patterns, and sets s.dir if the files are sent.
+func (s *sweep) selectFiles(streams *console.Streams) (paths []string, err error) {
+	if s.inPlace {
+		paths, err = datafile.SelectInPlace(streams, s.patterns)
+	} else {
+		s.dir, paths, err = datafile.Select(streams, s.patterns)
+	}
+	if err != nil {
+		return nil, err
+	}
+	for i, path := range paths {
+		if path[0] == '-' { // a command would take it for an option
+			paths[i] = "./" + path
+		}
+	}
+	return paths, nil
 }
 
 // nameOfPath returns the name of the parameter or field that gets the path of a file. others has

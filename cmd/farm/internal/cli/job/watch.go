@@ -12,8 +12,8 @@ import (
 	"farm/tasks"
 )
 
-// jobAskEvery is the interval between two requests for the state of a job.
-const jobAskEvery = time.Second
+// jobPollInterval is the interval between two requests for the state of a job.
+const jobPollInterval = time.Second
 
 // jobWatch follows a job while a command waits for it, and tells the user when the job or an
 // earlier stage of its pipeline is stuck or has stragglers.
@@ -31,35 +31,37 @@ func (a *actions) watchJob(ctx context.Context, conn *connect.Connection, id str
 		running.Wait()
 	}}
 	running.Go(func() {
-		notes := map[string]*stuckNotes{} // by job
-		late := stragglerNotes{}
-		var plain stageNotes
+		stuck := map[string]*stuckNotes{} // by job
+		stragglers := stragglerNotes{}
+		var stageLog stageNotes
 		begun := time.Now()
-		for pause := jobAskEvery / 4; ; pause = jobAskEvery {
+		// The first request comes early, so that the progress line soon has data.
+		for pause := jobPollInterval / 4; ; pause = jobPollInterval {
 			select {
 			case <-time.After(pause):
 			case <-ctx.Done():
 				return
 			}
-			j, err := conn.InspectJob(ctx, id)
+			job, err := conn.InspectJob(ctx, id)
 			if err != nil { // the command itself reports a farm that does not answer
 				continue
 			}
-			awaitHosts(&j.Waiting, a.expectedHosts())
+			explainHostsWait(&job.Waiting, a.expectedHosts())
 			if a.fleet.UsesSlurm() {
-				awaitSlurm(&j.Waiting, a.fleet.PendingReason())
+				explainSlurmWait(&job.Waiting, a.fleet.PendingReason())
 			}
-			w.last.Store(j)
-			stages := append(connect.StagesBefore(j), j)
-			if len(stages) > 1 && !a.io.CanReplaceLine() && time.Since(begun) > quietStart && plain.due(stages, time.Now()) {
-				a.io.Message("%s", present.Visible(plain.told))
+			w.last.Store(job)
+			stages := append(connect.StagesBefore(job), job)
+			lacksStageBars := len(stages) > 1 && !a.io.CanReplaceLine()
+			if lacksStageBars && time.Since(begun) > quietStart && stageLog.due(stages, time.Now()) {
+				a.io.Message("%s", present.Visible(stageLog.lastLine))
 			}
 			for _, stage := range stages {
-				notes[stage.ID] = cmp.Or(notes[stage.ID], &stuckNotes{})
-				if notes[stage.ID].due(stage.Waiting) {
+				stuck[stage.ID] = cmp.Or(stuck[stage.ID], &stuckNotes{})
+				if stuck[stage.ID].due(stage.Waiting) {
 					a.io.Message("%s", stage.WaitText())
 				}
-				for _, s := range late.due(stage.Stragglers()) {
+				for _, s := range stragglers.due(stage.Stragglers()) {
 					a.io.Message("%s; %s", present.Visible(s.String()), s.Remedy())
 				}
 			}
@@ -68,26 +70,28 @@ func (a *actions) watchJob(ctx context.Context, conn *connect.Connection, id str
 	return w
 }
 
-// stuckNotes decides when the user hears that a job is stuck. seen is the reason in the last answer
-// of the farm, and told is the reason in the last message.
-type stuckNotes struct{ seen, told string }
+// stuckNotes decides when the user hears that a job is stuck. lastSeen is the reason in the last
+// answer of the farm, and lastTold is the reason in the last message. Both are "" for a job that is
+// not stuck.
+type stuckNotes struct{ lastSeen, lastTold string }
 
 // due reports whether the user must be told why the job is stuck. The same reason must appear in
 // two answers in a row, because workers may be starting. Each reason is told once.
 func (n *stuckNotes) due(w tasks.JobWait) bool {
-	before := n.seen
-	n.seen = ""
+	before := n.lastSeen
+	n.lastSeen = ""
 	if w.Stuck {
-		n.seen = w.Text
+		n.lastSeen = w.Text
 	}
-	if n.seen != before || n.seen == n.told {
+	if n.lastSeen != before || n.lastSeen == n.lastTold {
 		return false
 	}
-	n.told = n.seen
+	n.lastTold = n.lastSeen
 	return w.Stuck
 }
 
-// stragglerNotes has the age of the straggler that the user has last heard of, for each worker.
+// stragglerNotes decides when the user hears of a straggler, which is an input that runs much
+// longer than the others. For each worker, it has the age of the straggler in the last message.
 type stragglerNotes map[string]time.Duration
 
 // stragglerGrowth is the factor by which that age must grow for another message.

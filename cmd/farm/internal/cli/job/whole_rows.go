@@ -22,20 +22,20 @@ type wholeRows struct {
 	ends []int64  // for each input, the end of its row in the file; a row without other columns is empty
 }
 
-// arguments yields the arguments in each input, and keeps the rows. It can be read as often as the
-// inputs.
+// arguments reduces each input to the arguments of the function, and keeps the whole rows. The
+// result can be ranged over as often as the inputs.
 func (w *wholeRows) arguments(inputs iter.Seq2[json.RawMessage, error]) iter.Seq2[json.RawMessage, error] {
 	return func(yield func(json.RawMessage, error) bool) {
 		position := 0
 		for input, err := range inputs {
-			list, isRow := records.Arguments(input, w.parameters)
+			arguments, isRow := records.Arguments(input, w.parameters)
 			if !isRow {
-				input = nil
+				input = nil // there are no other columns to keep
 			}
 			if err == nil {
 				err = w.keep(position, input)
 			}
-			if !yield(list, err) {
+			if !yield(arguments, err) {
 				return
 			}
 			position++
@@ -50,7 +50,7 @@ func (w *wholeRows) keep(position int, row []byte) (err error) {
 	if position < len(w.ends) {
 		return nil
 	}
-	w.ends = append(w.ends, w.start(position)+int64(len(row)))
+	w.ends = append(w.ends, w.rowStart(position)+int64(len(row)))
 	if len(row) == 0 {
 		return nil
 	}
@@ -64,7 +64,8 @@ func (w *wholeRows) keep(position int, row []byte) (err error) {
 	return err
 }
 
-func (w *wholeRows) start(position int) int64 {
+// rowStart returns the offset of a row in the file.
+func (w *wholeRows) rowStart(position int) int64 {
 	if position == 0 {
 		return 0
 	}
@@ -81,7 +82,7 @@ func (w *wholeRows) inputOf(result tasks.InputResult) (json.RawMessage, error) {
 	if result.Position >= uint64(len(w.ends)) {
 		return nil, fmt.Errorf("the job has a result for input %d, which this command has not read; \"farm job results --with-inputs\" writes the stored inputs", result.Position)
 	}
-	start := w.start(int(result.Position))
+	start := w.rowStart(int(result.Position))
 	row := make([]byte, w.ends[result.Position]-start)
 	if len(row) == 0 {
 		return result.Input, nil

@@ -8,8 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/urfave/cli/v2"
-
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/internal/base/text/present"
 	"farm/internal/work/warning"
@@ -22,6 +20,7 @@ import (
 // Thresholds from which one worker counts as worse than another.
 const (
 	enoughAttempts = 3           // fewer attempts are too small a sample
+	reliableRatio  = 10          // least results for each failure of a reliable worker
 	slowFactor     = 2           // least ratio of their mean times
 	slowMargin     = time.Second // least difference of their mean times
 )
@@ -50,7 +49,7 @@ func workerText(w tasks.JobWorker) string {
 // isWorse reports whether a worker has clearly done worse than another one.
 func isWorse(w, other tasks.JobWorker) bool {
 	onlyFails := w.Failures > 0 && w.Done == 0 && other.Done > 0
-	mostlyFails := w.Failures >= max(w.Done, enoughAttempts) && other.Done >= max(10*other.Failures, enoughAttempts)
+	mostlyFails := w.Failures >= max(w.Done, enoughAttempts) && other.Done >= max(reliableRatio*other.Failures, enoughAttempts)
 	isSlow := other.Done >= enoughAttempts && w.Mean >= max(slowFactor*other.Mean, other.Mean+slowMargin)
 	return onlyFails || mostlyFails || isSlow
 }
@@ -85,30 +84,30 @@ func onOneMachine(workers []tasks.JobWorker, status *tasks.Status) bool {
 	return host != "" && !slices.ContainsFunc(workers, func(w tasks.JobWorker) bool { return hostOfWorker[w.ID] != host })
 }
 
-// finishing returns the advice on how to finish a job with more retries. The advice depends on the
-// command that prints it, and comes from byRepeating or byRetrying.
-type finishing func(j *tasks.Job, retries int) string
+// finishAdvice returns the advice on how to finish a job with more retries. The advice depends on
+// the command that prints it, and comes from adviceToRepeat or adviceToRetry.
+type finishAdvice func(j *tasks.Job, retries int) string
 
-// byRepeating is the finishing for the command that has started the job. A repetition of that
+// adviceToRepeat is the finishAdvice of the command that has started the job. A repetition of that
 // command runs failed inputs again only in a job that has been cancelled.
-func byRepeating(j *tasks.Job, retries int) string {
+func adviceToRepeat(j *tasks.Job, retries int) string {
 	if j.State == "cancelled" || j.Stopped != "" || j.Incomplete != "" {
 		return fmt.Sprintf(`repeat the command with "--id %s --retries %d" among its flags`, j.ID, retries)
 	}
-	return fmt.Sprintf(`%s and repeat the command with "--id %s" among its flags`, byRetrying(j, retries), j.ID)
+	return fmt.Sprintf(`%s and repeat the command with "--id %s" among its flags`, adviceToRetry(j, retries), j.ID)
 }
 
-// byRetrying is the finishing for other commands.
-func byRetrying(j *tasks.Job, retries int) string {
+// adviceToRetry is the finishAdvice of the verbs of "farm job".
+func adviceToRetry(j *tasks.Job, retries int) string {
 	if j.Incomplete != "" {
-		return byRepeating(j, retries)
+		return adviceToRepeat(j, retries)
 	}
 	return fmt.Sprintf(`use "farm job retry --retries %d %s"`, retries, j.ID)
 }
 
 // suspectsText names the workers on which a job has only failed, and the remedy. It returns "" if
 // there are none.
-func suspectsText(j *tasks.Job, how finishing) string {
+func suspectsText(j *tasks.Job, advise finishAdvice) string {
 	workers, retries := j.Suspects()
 	if len(workers) == 0 {
 		return ""
@@ -117,25 +116,26 @@ func suspectsText(j *tasks.Job, how finishing) string {
 	if len(workers) > 1 {
 		who, cause = "the workers "+shortenText(strings.Join(workers, ", ")), "these machines are"
 	}
-	return fmt.Sprintf("job %s has had only failures on %s; if %s the cause, %s to finish the job elsewhere", j.ID, who, cause, how(j, retries))
+	return fmt.Sprintf("job %s has had only failures on %s; if %s the cause, %s to finish the job elsewhere", j.ID, who, cause, advise(j, retries))
 }
 
 // tellOfWorkers prints a summary at the end of a job if some workers have done clearly worse than
 // others. If inputs have failed only because of one machine, it says how to finish the job.
-func (a *actions) tellOfWorkers(ctx context.Context, conn *connect.Connection, id string, how finishing) {
+func (a *actions) tellOfWorkers(ctx context.Context, conn *connect.Connection, id string, advise finishAdvice) {
 	ctx, cancel := context.WithTimeout(ctx, summaryTimeout)
 	defer cancel()
-	j, err := conn.InspectJob(ctx, id)
+	job, err := conn.InspectJob(ctx, id)
 	if err != nil { // the summary is only an addition
 		return
 	}
-	a.tellOfExtraWork(j)
-	lines, suspects := summaryLines(j.Workers()), suspectsText(j, how)
+	a.tellOfExtraWork(job)
+	lines := summaryLines(job.Workers())
+	suspects := suspectsText(job, advise)
 	if len(lines) == 0 && suspects == "" {
 		return
 	}
-	if status, err := conn.Status(ctx); err == nil && onOneMachine(j.Workers(), status) {
-		return
+	if status, err := conn.Status(ctx); err == nil && onOneMachine(job.Workers(), status) {
+		return // no machine can be worse than another
 	}
 	for _, line := range lines[:min(len(lines), maxSummaryLines)] {
 		a.io.Message("worker %s", line)
@@ -161,33 +161,5 @@ func showWorkers(j *tasks.Job, line func(name string, v any)) {
 			line("worker", workerText(w))
 		}
 	}
-	line("advice", suspectsText(j, byRetrying))
-}
-
-// raiseKeptRetries raises the retries of a continued job to the command's --retries, if that is
-// higher.
-func (a *actions) raiseKeptRetries(ctx context.Context, conn *connect.Connection, o *jobOptions) {
-	if o.ID == "" || o.Retries <= 0 {
-		return
-	}
-	first, _ := conn.MapOptions(ctx, o.ID) // the map itself reports a farm that does not answer
-	if first == nil || first.Retries >= o.Retries {
-		return
-	}
-	if _, err := conn.RaiseRetries(ctx, o.ID, o.Retries); err != nil {
-		a.io.Message("job %s exists already, and its tasks keep their earlier --retries: %v", o.ID, err)
-	}
-}
-
-func raiseRetriesFlag() cli.Flag {
-	return &cli.IntFlag{Name: "retries", Usage: "let each input try again up to `N` times, if possible on another worker. Inputs with more retries keep them", DefaultText: "the retries of the job"}
-}
-
-// raiseRetries gives a job the retries of raiseRetriesFlag, if that is set.
-func raiseRetries(ctx context.Context, conn *connect.Connection, c *cli.Context, id string) error {
-	if !c.IsSet("retries") {
-		return nil
-	}
-	_, err := conn.RaiseRetries(ctx, id, c.Int("retries"))
-	return err
+	line("advice", suspectsText(j, adviceToRetry))
 }

@@ -24,8 +24,11 @@ const indent = "    "
 // maxListed is the maximum number of completion candidates on the screen.
 const maxListed = 120
 
-// Completer returns candidates that complete the text before the cursor. They replace head
-// from byte start on. It can take a moment.
+// defaultWidth is the number of columns of a terminal whose size is unknown.
+const defaultWidth = 80
+
+// Completer returns the candidates that complete head, the text before the cursor. A candidate
+// replaces head[start:]. The call may block for a moment.
 type Completer func(head string) (start int, candidates []string)
 
 // Line is a line of input without its line end.
@@ -43,20 +46,20 @@ type Editor struct {
 	term     *term.Terminal
 	history  *History
 	complete Completer
-	original *term.State
+	original *term.State // the state that Close restores
 }
 
 // NewEditor returns an editor for the terminal with the given input and output. Call Close
 // to restore the terminal. complete can be nil.
 func NewEditor(in, out *os.File, history *History, complete Completer) (*Editor, error) {
-	usual, err := term.GetState(int(in.Fd()))
+	original, err := term.GetState(int(in.Fd()))
 	if err != nil {
 		return nil, fmt.Errorf("terminal: %w", err)
 	}
-	e := &Editor{in: in, out: out, history: history, complete: complete, original: usual}
+	e := &Editor{in: in, out: out, history: history, complete: complete, original: original}
 	e.keys.in = in
-	e.newTerminal()
-	if err := hideTyping(int(in.Fd())); err != nil {
+	e.resetTerminal()
+	if err := disableEcho(int(in.Fd())); err != nil {
 		return nil, fmt.Errorf("terminal: %w", err)
 	}
 	return e, nil
@@ -65,8 +68,8 @@ func NewEditor(in, out *os.File, history *History, complete Completer) (*Editor,
 // Close restores the terminal.
 func (e *Editor) Close() error { return term.Restore(int(e.in.Fd()), e.original) }
 
-// newTerminal replaces the terminal by one without an unfinished line.
-func (e *Editor) newTerminal() {
+// resetTerminal replaces the terminal by one without an unfinished line.
+func (e *Editor) resetTerminal() {
 	e.term = term.NewTerminal(&screen{e}, "")
 	e.term.History = e.history
 	e.term.AutoCompleteCallback = e.handleKey
@@ -91,18 +94,20 @@ func (s *screen) Write(b []byte) (int, error) {
 // ends, it returns its cause, and the editor can only be closed.
 func (e *Editor) ReadLine(ctx context.Context, prompt string) (Line, error) {
 	fd := int(e.in.Fd())
-	between, err := term.MakeRaw(fd)
+	previousMode, err := term.MakeRaw(fd)
 	if err != nil {
 		return Line{}, fmt.Errorf("terminal: %w", err)
 	}
 	defer func() {
 		e.term.SetBracketedPasteMode(false)
-		_ = term.Restore(fd, between) // restores the mode before this call
+		_ = term.Restore(fd, previousMode)
 	}()
 	e.resize()
-	defer e.followSize()()
+	stopFollowing := e.followSize()
+	defer stopFollowing()
 	e.term.SetPrompt(prompt)
 	e.term.SetBracketedPasteMode(true)
+	// A read cannot be interrupted, so it runs in a goroutine.
 	type read struct {
 		text string
 		err  error
@@ -112,17 +117,17 @@ func (e *Editor) ReadLine(ctx context.Context, prompt string) (Line, error) {
 		text, err := e.term.ReadLine()
 		done <- read{text, err}
 	}()
-	var r read
+	var result read
 	select {
-	case r = <-done:
+	case result = <-done:
 	case <-ctx.Done():
 		return Line{}, context.Cause(ctx) // the goroutine ends with the process
 	}
-	line := Line{Text: printable(r.text), Pasted: errors.Is(r.err, term.ErrPasteIndicator)}
-	if r.err == nil || line.Pasted {
+	line := Line{Text: printable(result.text), Pasted: errors.Is(result.err, term.ErrPasteIndicator)}
+	if result.err == nil || line.Pasted {
 		return line, nil
 	}
-	e.newTerminal()
+	e.resetTerminal()
 	// Package term returns the same error for Ctrl-C and Ctrl-D.
 	interrupted := e.keys.last == ctrlC
 	if interrupted {
@@ -138,8 +143,9 @@ func (e *Editor) ReadLine(ctx context.Context, prompt string) (Line, error) {
 // printable removes control characters, which pasted text can contain.
 func printable(s string) string {
 	return strings.Map(func(r rune) rune {
-		if r < ' ' && r != '\t' || r == 0x7f {
-			return -1
+		const del = 0x7f
+		if (r < ' ' && r != '\t') || r == del {
+			return -1 // drops the character
 		}
 		return r
 	}, s)
@@ -171,8 +177,10 @@ func (e *Editor) followSize() func() {
 	}
 }
 
-// handleKey handles Tab. The terminal handles all other keys.
-func (e *Editor) handleKey(line string, pos int, key rune) (string, int, bool) {
+// handleKey is the AutoCompleteCallback of package term, and handles only Tab. At the start of a
+// line, Tab indents. Elsewhere it inserts the common prefix of the candidates, or lists them if
+// that adds nothing.
+func (e *Editor) handleKey(line string, pos int, key rune) (newLine string, newPos int, handled bool) {
 	if key != '\t' {
 		return "", 0, false
 	}
@@ -183,17 +191,17 @@ func (e *Editor) handleKey(line string, pos int, key rune) (string, int, bool) {
 	if e.complete == nil {
 		return line, pos, true
 	}
-	start, found := e.complete(head)
-	if len(found) == 0 {
+	start, candidates := e.complete(head)
+	if len(candidates) == 0 {
 		return line, pos, true
 	}
-	common := commonPrefix(found)
-	if len(found) > 1 && len(common) <= pos-start {
+	common := commonPrefix(candidates)
+	if typed := pos - start; len(candidates) > 1 && len(common) <= typed {
 		width, _, err := term.GetSize(int(e.out.Fd()))
 		if err != nil {
-			width = 80
+			width = defaultWidth
 		}
-		fmt.Fprint(e.term, columns(found, width))
+		fmt.Fprint(e.term, formatColumns(candidates, width))
 		return line, pos, true
 	}
 	head = head[:start] + common
@@ -201,33 +209,34 @@ func (e *Editor) handleKey(line string, pos int, key rune) (string, int, bool) {
 }
 
 func commonPrefix(list []string) string {
-	p := list[0]
+	prefix := list[0]
 	for _, s := range list[1:] {
-		for !strings.HasPrefix(s, p) {
-			_, n := utf8.DecodeLastRuneInString(p)
-			p = p[:len(p)-n]
+		for !strings.HasPrefix(s, prefix) {
+			_, n := utf8.DecodeLastRuneInString(prefix)
+			prefix = prefix[:len(prefix)-n]
 		}
 	}
-	return p
+	return prefix
 }
 
-// columns formats names in columns for a screen of the given width.
-func columns(names []string, width int) string {
+// formatColumns arranges names in columns, from top to bottom, for a screen of the given width.
+func formatColumns(names []string, width int) string {
 	more := len(names) - maxListed
 	if more > 0 {
 		names = names[:maxListed]
 	}
 	widest := 0
-	for _, n := range names {
-		widest = max(widest, utf8.RuneCountInString(n))
+	for _, name := range names {
+		widest = max(widest, utf8.RuneCountInString(name))
 	}
-	perLine := max(1, width/(widest+2))
-	lines := (len(names) + perLine - 1) / perLine
+	columnWidth := widest + 2 // two spaces separate the columns
+	perLine := max(1, width/columnWidth)
+	rows := (len(names) + perLine - 1) / perLine
 	var b strings.Builder
-	for i := range lines {
+	for row := range rows {
 		line := ""
-		for j := i; j < len(names); j += lines {
-			line += names[j] + strings.Repeat(" ", widest+2-utf8.RuneCountInString(names[j]))
+		for j := row; j < len(names); j += rows {
+			line += names[j] + strings.Repeat(" ", columnWidth-utf8.RuneCountInString(names[j]))
 		}
 		b.WriteString(strings.TrimRight(line, " ") + "\n")
 	}

@@ -55,17 +55,19 @@ func OpenHistory(path string) (*History, error) {
 	return h, nil
 }
 
+// load reads the newest lines of the file. Prompts only append to the file, so load also shortens a
+// file that has grown far beyond the history.
 func (h *History) load(f *os.File) error {
 	size, err := f.Seek(0, io.SeekEnd)
 	if err != nil {
 		return err
 	}
-	from := max(0, size-maxHistoryFile)
-	b, err := io.ReadAll(io.NewSectionReader(f, from, maxHistoryFile))
+	offset := max(0, size-maxHistoryFile)
+	b, err := io.ReadAll(io.NewSectionReader(f, offset, maxHistoryFile))
 	if err != nil {
 		return err
 	}
-	if from > 0 { // the first line is incomplete
+	if offset > 0 { // the first line is incomplete
 		_, b, _ = bytes.Cut(b, []byte("\n"))
 	}
 	for line := range strings.Lines(string(b)) {
@@ -74,12 +76,12 @@ func (h *History) load(f *os.File) error {
 			h.lines = append(h.lines, line)
 		}
 	}
-	if from == 0 && len(h.lines) <= 2*maxHistory {
-		h.trim()
-		return nil
-	}
+	isOversized := offset > 0 || len(h.lines) > 2*maxHistory
 	h.trim()
-	return h.rewrite()
+	if isOversized {
+		return h.rewrite()
+	}
+	return nil
 }
 
 func (h *History) trim() {

@@ -7,7 +7,8 @@ import (
 
 const (
 	ctrlC = 3
-	ctrlD = 4
+	// lineEnders are the keys that can end a line: Ctrl-C, Ctrl-D and Enter.
+	lineEnders = "\x03\x04\r\n"
 )
 
 // keyReader passes input to package term in small pieces. Package term reports Ctrl-C and
@@ -21,13 +22,17 @@ type keyReader struct {
 	buf    [256]byte
 }
 
-// otherKeys maps escape sequences to the ones that package term supports: variants of Home,
+// keyAliases maps escape sequences to the ones that package term supports: variants of Home,
 // End and the arrow keys. Ctrl with an arrow key counts as Alt with that key.
-var otherKeys = [][2][]byte{
-	{[]byte("\x1bOH"), []byte("\x1b[H")}, {[]byte("\x1bOF"), []byte("\x1b[F")},
-	{[]byte("\x1b[1~"), []byte("\x1b[H")}, {[]byte("\x1b[4~"), []byte("\x1b[F")},
-	{[]byte("\x1b[1;5C"), []byte("\x1b[1;3C")}, {[]byte("\x1b[1;5D"), []byte("\x1b[1;3D")},
-	{[]byte("\x1bOA"), []byte("\x1b[A")}, {[]byte("\x1bOB"), []byte("\x1b[B")},
+var keyAliases = []struct{ from, to string }{
+	{"\x1bOH", "\x1b[H"},       // Home
+	{"\x1bOF", "\x1b[F"},       // End
+	{"\x1b[1~", "\x1b[H"},      // Home
+	{"\x1b[4~", "\x1b[F"},      // End
+	{"\x1b[1;5C", "\x1b[1;3C"}, // Ctrl-Right
+	{"\x1b[1;5D", "\x1b[1;3D"}, // Ctrl-Left
+	{"\x1bOA", "\x1b[A"},       // Up
+	{"\x1bOB", "\x1b[B"},       // Down
 }
 
 // Read returns input up to the next key that can end a line.
@@ -41,18 +46,19 @@ func (k *keyReader) Read(b []byte) (int, error) {
 			return 0, err
 		}
 		k.unread = k.buf[:n]
-		for _, o := range otherKeys {
-			k.unread = bytes.ReplaceAll(k.unread, o[0], o[1])
+		for _, alias := range keyAliases {
+			k.unread = bytes.ReplaceAll(k.unread, []byte(alias.from), []byte(alias.to))
 		}
 	}
 	n := min(len(k.unread), len(b))
-	if i := bytes.IndexAny(k.unread[:n], "\x03\x04\r\n"); i >= 0 {
+	if i := bytes.IndexAny(k.unread[:n], lineEnders); i >= 0 {
 		n = i + 1
 		if n < len(k.unread) && n < len(b) && k.unread[i] == '\r' && k.unread[n] == '\n' {
 			n++ // \r\n is one line end
 		}
 	}
 	copy(b, k.unread[:n])
-	k.last, k.unread = b[n-1], k.unread[n:]
+	k.last = b[n-1]
+	k.unread = k.unread[n:]
 	return n, nil
 }

@@ -113,13 +113,13 @@ func TestCompletionText(t *testing.T) {
 	if got := commonPrefix([]string{"größe", "größer", "gröl"}); got != "grö" {
 		t.Errorf("%q", got)
 	}
-	if got := columns([]string{"a", "bb", "c", "dd", "e"}, 11); got != "a   dd\nbb  e\nc\n" {
+	if got := formatColumns([]string{"a", "bb", "c", "dd", "e"}, 11); got != "a   dd\nbb  e\nc\n" {
 		t.Errorf("%q", got)
 	}
-	if got := columns(make([]string, maxListed+3), 80); !strings.HasSuffix(got, "… and 3 more\n") {
+	if got := formatColumns(make([]string, maxListed+3), 80); !strings.HasSuffix(got, "… and 3 more\n") {
 		t.Errorf("%q", got)
 	}
-	if got := columns([]string{strings.Repeat("x", 50)}, 10); strings.Count(got, "\n") != 1 {
+	if got := formatColumns([]string{strings.Repeat("x", 50)}, 10); strings.Count(got, "\n") != 1 {
 		t.Errorf("%q", got)
 	}
 	e := &Editor{complete: func(head string) (int, []string) {

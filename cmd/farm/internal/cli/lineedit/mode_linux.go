@@ -2,15 +2,15 @@ package lineedit
 
 import "golang.org/x/sys/unix"
 
-// hideTyping stops the terminal from showing input, and keeps the input until it is read.
+// disableEcho stops the terminal from showing input, and keeps the input until it is read.
 // Ctrl-C still sends a signal and discards the input.
-func hideTyping(fd int) error {
+func disableEcho(fd int) error {
 	t, err := unix.IoctlGetTermios(fd, unix.TCGETS)
 	if err != nil {
 		return err
 	}
-	t.Lflag &^= unix.ECHO | unix.ICANON
+	t.Lflag &^= unix.ECHO | unix.ICANON // no echo, and no line editing by the kernel
 	t.Lflag |= unix.ISIG
-	t.Cc[unix.VMIN], t.Cc[unix.VTIME] = 1, 0
+	t.Cc[unix.VMIN], t.Cc[unix.VTIME] = 1, 0 // a read waits for one byte, without a timeout
 	return unix.IoctlSetTermios(fd, unix.TCSETS, t)
 }

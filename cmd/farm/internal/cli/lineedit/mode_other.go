@@ -2,5 +2,5 @@
 
 package lineedit
 
-// hideTyping does nothing. On this system, input between two lines appears twice.
-func hideTyping(int) error { return nil }
+// disableEcho does nothing. On this system, input between two lines appears twice.
+func disableEcho(int) error { return nil }

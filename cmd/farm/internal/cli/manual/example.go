@@ -42,6 +42,8 @@ func ExampleNames() (names []string) {
 	return names
 }
 
+// runExample writes the files of an example into the current folder. It checks all files first, so
+// a conflict leaves the folder unchanged.
 func (a *actions) runExample(name string) error {
 	i := slices.Index(ExampleNames(), name)
 	if i < 0 {
@@ -88,8 +90,8 @@ func filesOfExample(name string) (files []string, err error) {
 }
 
 func hasContent(file string, content []byte) bool {
-	found, err := os.ReadFile(file)
-	return err == nil && bytes.Equal(found, content)
+	actual, err := os.ReadFile(file)
+	return err == nil && bytes.Equal(actual, content)
 }
 
 // writeNewFile creates a file that must not exist. After an error it leaves no part of the file.

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// examplesText has a paragraph of shell for each command, below its name in brackets. -h shows only
-// the first examples. TestExamplesOfVerbs runs all of them.
+// examplesText has the example lines of each command, below a heading such as "[farm task list]".
+// -h shows only the first examples. TestExamplesOfVerbs runs all of them.
 //
 //go:embed examples.txt
 var examplesText string
@@ -29,7 +29,7 @@ func Examples() map[string][]Example {
 		case strings.HasPrefix(line, "#"):
 			comment = line
 		case line != "":
-			all[path] = append(all[path], Example{comment, line})
+			all[path] = append(all[path], Example{Comment: comment, Line: line})
 			comment = ""
 		}
 	}

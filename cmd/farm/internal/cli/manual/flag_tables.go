@@ -1,6 +1,8 @@
 package manual
 
-// The tables of this file have only constants, so they cost nothing when farm starts.
+// The tables of this file arrange the flags in the help; page_flags.go reads them. A row applies to
+// a list of commands, separated by commas, and names its flags without dashes, separated by spaces.
+// The tables have only constants, so they cost nothing when farm starts.
 
 // These are lists of commands with similar flags.
 const (

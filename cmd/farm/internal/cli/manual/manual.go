@@ -25,7 +25,7 @@ type actions struct {
 
 // Commands returns the commands of this package. tree returns the complete command line.
 func Commands(streams *console.Streams, tree func() *cli.App) []*cli.Command {
-	a := &actions{streams, tree}
+	a := &actions{io: streams, tree: tree}
 	return []*cli.Command{a.exampleCommand(), a.manualCommand()}
 }
 
@@ -40,16 +40,17 @@ func (a *actions) manualCommand() *cli.Command {
 	}
 }
 
-// manPage writes farm(1) in roff.
+// manPage writes farm(1) in roff. .SH and .SS begin a section and a subsection, .PP a paragraph,
+// .TP an item of a list, and .br a line. \fB, \fI and \fR select bold, italic and regular type.
 type manPage struct{ out io.Writer }
 
-func (m manPage) write(c *cli.App) {
-	fmt.Fprintf(m.out, ".TH FARM 1 \"\" \"farm %s\" \"User Commands\"\n.nh\n.ad l\n", RoffText(c.Version))
-	fmt.Fprintf(m.out, ".SH NAME\nfarm \\- %s\n.SH SYNOPSIS\n", RoffText(c.Usage))
-	m.commandLine(c.UsageText)
+func (m manPage) write(app *cli.App) {
+	fmt.Fprintf(m.out, ".TH FARM 1 \"\" \"farm %s\" \"User Commands\"\n.nh\n.ad l\n", RoffText(app.Version))
+	fmt.Fprintf(m.out, ".SH NAME\nfarm \\- %s\n.SH SYNOPSIS\n", RoffText(app.Usage))
+	m.commandLine(app.UsageText)
 	fmt.Fprintln(m.out, ".SH DESCRIPTION")
-	pages := Pages(c)
-	m.sections(pages[0].Full())
+	pages := Pages(app)
+	m.sections(pages[0].Full()) // the page of farm itself
 	m.verbs(pages[1:])
 	fmt.Fprintln(m.out, ".SH FILES")
 	m.item(".farm", "data of the local farm of a folder")
@@ -123,7 +124,7 @@ func RoffText(line string) string {
 		switch {
 		case roffEscapes[r] != "":
 			b.WriteString(roffEscapes[r])
-		case r == '.' && i == 0:
+		case r == '.' && i == 0: // a leading dot would begin a macro
 			b.WriteString(`\&.`)
 		case r > unicode.MaxASCII:
 			fmt.Fprintf(&b, `\[u%04X]`, r)

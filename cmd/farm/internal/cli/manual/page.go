@@ -45,18 +45,21 @@ func Pages(app *cli.App) []Page {
 // pagesFrom returns the pages of a command and its verbs. A noun, which is a command such as "task"
 // that only groups verbs, borrows examples from its verbs.
 func pagesFrom(path string, c *cli.Command, examples map[string][]Example) []Page {
-	pages := []Page{{path, c, examples[path]}}
+	page := Page{Path: path, Command: c, examples: examples[path]}
+	borrows := page.examples == nil
+	var below []Page
 	for _, verb := range c.Subcommands {
 		if verb.Name == helpName {
 			continue
 		}
-		below := pagesFrom(strings.TrimSpace(path+" "+verb.Name), verb, examples)
-		if examples[path] == nil && len(pages[0].examples) < shortExamples && len(below[0].examples) > 0 {
-			pages[0].examples = append(pages[0].examples, Example{Line: below[0].examples[0].Line})
+		verbPages := pagesFrom(strings.TrimSpace(path+" "+verb.Name), verb, examples)
+		verbExamples := verbPages[0].examples
+		if borrows && len(page.examples) < shortExamples && len(verbExamples) > 0 {
+			page.examples = append(page.examples, Example{Line: verbExamples[0].Line})
 		}
-		pages = append(pages, below...)
+		below = append(below, verbPages...)
 	}
-	return pages
+	return append([]Page{page}, below...)
 }
 
 // helpName is the name of the command and of the flag that package cli adds while it runs.
@@ -67,16 +70,16 @@ func (p Page) Name() string { return strings.TrimSpace("farm " + p.Path) }
 
 // Full returns everything about the command, for --help, the man page and the reference.
 func (p Page) Full() []Section {
-	description, flags := distribute(p.Command.Description, p.flagSections())
+	description, flags := distributeDescription(p.Command.Description, p.flagSections())
 	return withoutEmpty(slices.Concat(p.opening(p.examples), p.verbSections(), []Section{{"Description", description}}, flags))
 }
 
 // Short returns what -h shows: the first examples, and the verbs and flags that most users need. A
 // page that fits on a screen stays complete.
 func (p Page) Short() []Section {
-	if p.Path == "" {
+	if p.Path == "" { // farm itself
 		return append(p.opening(p.examples), p.overview(),
-			table("Learn more", []Item{
+			tableSection("Learn more", []Item{
 				{"farm VERB -h", "the examples and main flags of a command"},
 				{"farm VERB --help", "everything about a command"},
 				{"farm --help", "what each command does, and which farm it uses"},
@@ -86,20 +89,20 @@ func (p Page) Short() []Section {
 	if full := p.Full(); fitsScreen(full) {
 		return full
 	}
-	flags := table("Flags", p.flagItems(p.flagNames()))
+	flags := tableSection("Flags", p.flagItems(p.flagNames()))
 	more := fmt.Sprintf(`"%s --help" has the details.`, p.Name())
 	if main := p.mainFlags(); main != nil {
-		flags = table("Main flags", main)
+		flags = tableSection("Main flags", main)
 		more = fmt.Sprintf(`"%s --help" has all %d flags, and the details.`, p.Name(), len(p.flagNames()))
 	}
 	examples := p.examples[:min(len(p.examples), shortExamples)]
-	return withoutEmpty(append(p.opening(examples), p.overview(), flags, note(more)))
+	return withoutEmpty(append(p.opening(examples), p.overview(), flags, textSection(more)))
 }
 
 // opening returns the sections with which each page begins.
 func (p Page) opening(examples []Example) (sections []Section) {
-	if does := p.Command.Usage; does != "" {
-		sections = append(sections, note(strings.ToUpper(does[:1])+does[1:]+"."))
+	if summary := p.Command.Usage; summary != "" {
+		sections = append(sections, textSection(strings.ToUpper(summary[:1])+summary[1:]+"."))
 	}
 	if len(examples) > 0 {
 		sections = append(sections, Section{"Examples", []Block{{Examples: examples}}})
@@ -119,7 +122,7 @@ func (p Page) verbSections() (sections []Section) {
 		}
 	}
 	for _, title := range slices.Compact(titles) {
-		sections = append(sections, table(title, items[title]))
+		sections = append(sections, tableSection(title, items[title]))
 	}
 	return sections
 }
@@ -137,16 +140,17 @@ func (p Page) overview() Section {
 	if len(rows) == 1 {
 		return Section{"Verbs", []Block{{Text: rows[0].About}}}
 	}
-	return table("Verbs", rows)
+	return tableSection("Verbs", rows)
 }
 
-// distribute divides the paragraphs of a description. One that begins with the title of a group of
-// flags and a colon goes above the flags of that group. The others are general.
-func distribute(description string, groups []Section) (general []Block, explained []Section) {
+// distributeDescription divides the paragraphs of a description. One that begins with the title of
+// a group of flags and a colon goes above the flags of that group. The others are general.
+func distributeDescription(description string, groups []Section) (general []Block, explained []Section) {
 	for text := range strings.SplitSeq(description, "\n\n") {
 		title, rest, _ := strings.Cut(text, ": ")
 		if i := slices.IndexFunc(groups, func(s Section) bool { return s.Title == title }); i >= 0 {
-			groups[i].Blocks = slices.Insert(groups[i].Blocks, len(groups[i].Blocks)-1, paragraph(rest))
+			tableAt := len(groups[i].Blocks) - 1 // the table of flags is the last block
+			groups[i].Blocks = slices.Insert(groups[i].Blocks, tableAt, paragraph(rest))
 		} else if text != "" {
 			general = append(general, paragraph(text))
 		}
@@ -167,9 +171,11 @@ func paragraph(text string) (b Block) {
 	return b
 }
 
-func note(text string) Section { return Section{Blocks: []Block{{Text: text}}} }
+func textSection(text string) Section { return Section{Blocks: []Block{{Text: text}}} }
 
-func table(title string, items []Item) Section {
+// tableSection returns a section with one table. Without items it is empty, and withoutEmpty drops
+// it.
+func tableSection(title string, items []Item) Section {
 	if len(items) == 0 {
 		return Section{}
 	}

@@ -19,14 +19,15 @@ func (p Page) flagNames() (names []string) {
 	return names
 }
 
-// flagItems returns the rows for flags of the command.
+// flagItems returns the rows for the named flags of the command, with their texts from the table
+// contrasts.
 func (p Page) flagItems(names []string) (items []Item) {
 	for _, name := range names {
 		i := slices.IndexFunc(p.Command.Flags, func(f cli.Flag) bool { return f.Names()[0] == name })
 		form, about, _ := strings.Cut(cmdline.FlagText(p.Command.Flags[i]), "\t")
-		for _, c := range contrasts {
-			if c.flag == name && p.isAmong(c.commands) {
-				about = strings.TrimSuffix(about, ".") + ". " + c.text
+		for _, contrast := range contrasts {
+			if contrast.flag == name && p.isAmong(contrast.commands) {
+				about = strings.TrimSuffix(about, ".") + ". " + contrast.text
 			}
 		}
 		items = append(items, Item{form, about})
@@ -36,28 +37,30 @@ func (p Page) flagItems(names []string) (items []Item) {
 
 // flagSections returns a table for each group of flags, and one for the flags without a group.
 func (p Page) flagSections() (sections []Section) {
-	left := p.flagNames()
-	for _, g := range flagGroups {
-		if !p.isAmong(g.commands) {
+	ungrouped := p.flagNames()
+	for _, group := range flagGroups {
+		if !p.isAmong(group.commands) {
 			continue
 		}
 		var names []string
-		for name := range strings.FieldsSeq(g.flags) {
-			if i := slices.Index(left, name); i >= 0 {
+		for name := range strings.FieldsSeq(group.flags) {
+			if i := slices.Index(ungrouped, name); i >= 0 {
 				names = append(names, name)
-				left = slices.Delete(left, i, i+1)
+				ungrouped = slices.Delete(ungrouped, i, i+1)
 			}
 		}
-		sections = append(sections, table(g.title, p.flagItems(names)))
+		sections = append(sections, tableSection(group.title, p.flagItems(names)))
 	}
-	return withoutEmpty(append(sections, table("Flags", p.flagItems(left))))
+	return withoutEmpty(append(sections, tableSection("Flags", p.flagItems(ungrouped))))
 }
 
 // mainFlags returns the flags for -h of a large command, and nil for a small one.
 func (p Page) mainFlags() (items []Item) {
 	for _, m := range mainFlags {
 		if p.isAmong(m.commands) {
-			items = append(items, Item{p.flagItems([]string{m.flag})[0].Name, m.text})
+			item := p.flagItems([]string{m.flag})[0]
+			item.About = m.text // the short text replaces the full one
+			items = append(items, item)
 		}
 	}
 	return items

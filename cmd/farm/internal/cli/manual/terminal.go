@@ -20,8 +20,8 @@ const (
 const screenLines = 32
 
 const (
-	indent  = "  "
-	hanging = "      " // begins the further lines of a command line
+	indent        = "  "
+	hangingIndent = "      " // begins the further lines of a command line
 )
 
 // Print writes sections to standard output, in lines that fit the terminal.
@@ -56,18 +56,20 @@ type terminal struct {
 	width int
 }
 
+// block writes whichever field of b is set; the empty fields write nothing.
 func (t *terminal) block(margin string, b Block) {
 	t.wrap(margin, margin, "", strings.Fields(b.Text))
 	for _, e := range b.Examples {
 		t.wrap(margin, margin+"# ", "", strings.Fields(e.Comment))
-		t.wrap(margin, hanging, ` \`, commandParts(e.Line))
+		t.wrap(margin, hangingIndent, ` \`, commandParts(e.Line))
 	}
 	for _, form := range b.Usage {
-		t.wrap(margin, hanging, "", commandParts(form))
+		t.wrap(margin, hangingIndent, "", commandParts(form))
 	}
 	t.table(b.Items)
 }
 
+// table writes the names and their explanations in two columns, if the terminal is wide enough.
 func (t *terminal) table(items []Item) {
 	column := 0
 	for _, item := range items {
@@ -78,31 +80,31 @@ func (t *terminal) table(items []Item) {
 		name, about := indent+item.Name, strings.Fields(item.About)
 		if t.width-column < minAboutWidth {
 			t.text.WriteString(name + "\n")
-			t.wrap(hanging, hanging, "", about)
+			t.wrap(hangingIndent, hangingIndent, "", about)
 		} else {
 			t.wrap(name+margin[len(name):], margin, "", about)
 		}
 	}
 }
 
-// wrap writes words in as many lines as they need. The first line begins with first, and the others
-// with further. All lines but the last end with mark.
-func (t *terminal) wrap(first, further, mark string, words []string) {
+// wrap writes words in as many lines as they need. The first line begins with firstPrefix, and the
+// others with nextPrefix. All lines but the last end with continuation.
+func (t *terminal) wrap(firstPrefix, nextPrefix, continuation string, words []string) {
 	if len(words) == 0 {
 		return
 	}
-	line := first + words[0]
+	line := firstPrefix + words[0]
 	for i := 1; i < len(words); i++ {
 		width := t.width
 		if i < len(words)-1 {
-			width -= len(mark)
+			width -= len(continuation)
 		}
 		if longer := line + " " + words[i]; present.Columns(longer) <= width {
 			line = longer
 			continue
 		}
-		t.text.WriteString(line + mark + "\n")
-		line = further + words[i]
+		t.text.WriteString(line + continuation + "\n")
+		line = nextPrefix + words[i]
 	}
 	t.text.WriteString(line + "\n")
 }
@@ -113,7 +115,8 @@ func commandParts(line string) (parts []string) {
 	quoted, afterFlag := false, false
 	for word := range strings.SplitSeq(line, " ") {
 		// A word that begins with -, [ or | is no value of the flag before it.
-		if quoted || afterFlag && strings.IndexAny(word, "-[|") != 0 {
+		isFlagValue := afterFlag && strings.IndexAny(word, "-[|") != 0
+		if quoted || isFlagValue {
 			parts[len(parts)-1] += " " + word
 		} else {
 			parts = append(parts, word)

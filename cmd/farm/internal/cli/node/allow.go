@@ -16,8 +16,8 @@ import (
 )
 
 // allowFlags returns the flags for programs and commands.
-func allowFlags(a *worker.Allowance) []cli.Flag {
-	size := func(name, usage string, bytes *int64) cli.Flag {
+func allowFlags(allowance *worker.Allowance) []cli.Flag {
+	sizeFlag := func(name, usage string, bytes *int64) cli.Flag {
 		return &cli.GenericFlag{Name: name, Usage: usage, Value: cmdline.Setter(func(text string) (err error) {
 			if *bytes, err = resources.ParseSize(text); err != nil {
 				return fmt.Errorf("is not valid: %w", err)
@@ -27,28 +27,29 @@ func allowFlags(a *worker.Allowance) []cli.Flag {
 	}
 	return []cli.Flag{
 		&cli.GenericFlag{Name: "allow", Usage: "also run `KIND`, programs or commands; may be repeated", Value: cmdline.Setter(func(text string) error {
-			a.Kinds = append(a.Kinds, strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == ' ' })...)
+			allowance.Kinds = append(allowance.Kinds, strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == ' ' })...)
 			return nil
 		})},
-		cmdline.NoSandboxFlag(&a.NoSandbox),
-		&cli.StringFlag{Name: "sandbox-optional-for", Hidden: true, Destination: &a.SandboxOptionalFor,
+		cmdline.NoSandboxFlag(&allowance.NoSandbox),
+		&cli.StringFlag{Name: "sandbox-optional-for", Hidden: true, Destination: &allowance.SandboxOptionalFor,
 			Usage: "if this system has no sandbox, run the programs and commands of the token `NAME` without it, and refuse all others"},
-		&cli.StringFlag{Name: remote.NoSandboxFlag, Hidden: true, Destination: &a.NoSandboxFor},
-		&cli.StringFlag{Name: remote.JobFlag, Hidden: true, Destination: &a.SlurmJob},
-		&cli.BoolFlag{Name: remote.OneAttemptFlag, Hidden: true, Destination: &a.OneAttempt},
-		cmdline.GrantFlag(&a.Grants),
-		cmdline.PassEnvFlag(&a.PassEnv),
-		cmdline.RepeatedFlag("hide", "keep the file or folder at `PATH` from commands, like farm's own data and tokens; may be repeated", &a.Hidden),
+		// --ssh and --slurm pass these three flags to the workers that they start.
+		&cli.StringFlag{Name: remote.NoSandboxFlag, Hidden: true, Destination: &allowance.NoSandboxFor},
+		&cli.StringFlag{Name: remote.JobFlag, Hidden: true, Destination: &allowance.SlurmJob},
+		&cli.BoolFlag{Name: remote.OneAttemptFlag, Hidden: true, Destination: &allowance.OneAttempt},
+		cmdline.GrantFlag(&allowance.Grants),
+		cmdline.PassEnvFlag(&allowance.PassEnv),
+		cmdline.RepeatedFlag("hide", "keep the file or folder at `PATH` from commands, like farm's own data and tokens; may be repeated", &allowance.Hidden),
 		&cli.GenericFlag{Name: "local-folder", Hidden: true, Usage: "treat `FOLDER`, that of a local farm, like farm's other data", Value: cmdline.Setter(func(path string) error {
 			// --ssh passes the paths of its client's machine, which most hosts lack
 			if _, err := os.Stat(path); err == nil {
-				a.Secrets = append(a.Secrets, path)
+				allowance.Secrets = append(allowance.Secrets, path)
 			}
 			return nil
 		})},
-		&cli.StringFlag{Name: "work-dir", Usage: "keep the cache and the private folders of programs and commands below `FOLDER` (default: /var/tmp)", Destination: &a.WorkDir},
-		size("cache-size", "cache up to `SIZE` of programs and shared files (default: 4GiB)", &a.CacheBytes),
-		size("folder-size", "let a program or command write up to `SIZE` into its private folder (default: 16GiB)", &a.FolderBytes),
+		&cli.StringFlag{Name: "work-dir", Usage: "keep the cache and the private folders of programs and commands below `FOLDER` (default: /var/tmp)", Destination: &allowance.WorkDir},
+		sizeFlag("cache-size", "cache up to `SIZE` of programs and shared files (default: 4GiB)", &allowance.CacheBytes),
+		sizeFlag("folder-size", "let a program or command write up to `SIZE` into its private folder (default: 16GiB)", &allowance.FolderBytes),
 	}
 }
 
@@ -60,13 +61,17 @@ func checkHidden(c *cli.Context) error {
 	return nil
 }
 
-// hideToken keeps the token from programs and commands. tokenFile is the name of the flag with its
-// file. The file of settings can contain the token too.
-func hideToken(c *cli.Context, a *worker.Allowance, tokenFile string) {
-	a.Secrets = append(a.Secrets, c.String(tokenFile), c.String("config"))
+// hideToken keeps the token from programs and commands. It hides the files that can contain the
+// token, which are those of --config and of the flag tokenFileFlag. If this process is farm's own,
+// and not that of a test, it also erases --token from the command line.
+func hideToken(c *cli.Context, allowance *worker.Allowance, tokenFileFlag string) {
+	allowance.Secrets = append(allowance.Secrets, c.String(tokenFileFlag), c.String("config"))
 	token := strings.Clone(c.String("token"))
+	if token == "" || c.Context.Value(OwnProcess{}) == nil {
+		return
+	}
 	// Give the flag its own copy of the token first, because the original is overwritten below.
-	if token == "" || c.Context.Value(OwnProcess{}) == nil || c.Set("token", token) != nil {
+	if err := c.Set("token", token); err != nil {
 		return
 	}
 	// Every process can read the command line, so overwrite the token in it. The strings of os.Args

@@ -21,6 +21,10 @@ import (
 	"farm/tasks"
 )
 
+// This file decides when a worker ends: at a signal, after --idle-exit, or at the end of its
+// --lifetime, which can be that of a Slurm allocation. The worker first drains: it takes no new
+// tasks, and lets its attempts finish. lifetime_end.go has the timing of a lifetime's end.
+
 // Limits of --lifetime and --idle-exit.
 const (
 	minWorkerTime = time.Second
@@ -37,7 +41,7 @@ const endReserve = agent.HandOverTime + time.Second
 type lifeOptions struct {
 	lifetime time.Duration // 0: no limit
 	idleExit time.Duration // 0: never
-	born     time.Time     // from which lifetime counts; validateLife sets it
+	started  time.Time     // from which lifetime counts; validateLife sets it
 	slurmJob string        // the allocation whose end the lifetime follows; empty if the lifetime is fixed
 }
 
@@ -50,18 +54,21 @@ func (o *lifeOptions) lifeFlags() []cli.Flag {
 
 // validateLife completes the options, and returns the mistakes in them.
 func (o *lifeOptions) validateLife(c *cli.Context) error {
-	o.born = time.Now()
+	o.started = time.Now()
 	err := errors.Join(checkWorkerTime("lifetime", o.lifetime), checkWorkerTime("idle-exit", o.idleExit))
 	text := os.Getenv(batch.EndVariable)
 	if err != nil || c.IsSet("lifetime") || text == "" {
 		return err
 	}
-	seconds, err := strconv.ParseUint(text, 10, 40)
+	// Without --lifetime, the worker lives until the end of its allocation.
+	const maxBits = 40 // more than any real date needs, and too few for an overflow
+	seconds, err := strconv.ParseUint(text, 10, maxBits)
 	if err != nil {
 		return usage.Errorf("%s is %.40q, but must be a time in seconds since 1970: remove it, or set --lifetime", batch.EndVariable, text)
 	}
 	end := time.Unix(int64(seconds), 0)
-	o.lifetime, o.slurmJob = min(end.Sub(o.born), maxWorkerTime), os.Getenv("SLURM_JOB_ID")
+	o.lifetime = min(end.Sub(o.started), maxWorkerTime)
+	o.slurmJob = os.Getenv("SLURM_JOB_ID")
 	if o.lifetime < minWorkerTime {
 		return usage.Errorf("%s says that the allocation is over at %s: if it lasts longer, set --lifetime", batch.EndVariable, end.UTC().Format(time.RFC3339))
 	}
@@ -84,12 +91,12 @@ var (
 // serveUntilEnd runs a worker until a signal, its lifetime or its idleness ends it, or the farm
 // refuses it.
 func (o *workerOptions) serveUntilEnd(ctx context.Context, w *worker.Worker, streams *console.Streams, service *serviceNotifier) error {
-	// Ends at a signal or after idleness; ctx also ends with the lifetime.
-	wanted, stop := context.WithCancelCause(ctx)
+	// stopCtx ends at a signal or after idleness. ctx also ends when the lifetime demands a drain.
+	stopCtx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	ctx, expire := context.WithCancelCause(wanted)
+	ctx, expire := context.WithCancelCause(stopCtx)
 	defer expire(nil)
-	defer streams.OnSignal(func(s os.Signal) bool {
+	releaseSignals := streams.OnSignal(func(s os.Signal) bool {
 		// A second Ctrl-C ends the running attempts at once. A second SIGTERM does not, because it
 		// can arrive twice by itself: from a batch system, and from a script that passes it on.
 		if ctx.Err() != nil && s == os.Interrupt {
@@ -97,54 +104,61 @@ func (o *workerOptions) serveUntilEnd(ctx context.Context, w *worker.Worker, str
 		}
 		stop(cmdline.ErrInterrupted)
 		return true
-	})()
-	exit := make(chan struct{})
+	})
+	defer releaseSignals()
+	lifetimeOver := make(chan struct{})
 	if o.lifetime > 0 {
 		life := o.newLifespan(w)
-		w.EndBy(life.steps.handOver)
+		w.EndBy(life.schedule.handOver)
 		go func() {
-			at := life.follow(wanted, func() { expire(errLifetime) })
-			time.AfterFunc(time.Until(at), func() { close(exit) })
+			exitAt := life.follow(stopCtx, func() { expire(errLifetime) })
+			time.AfterFunc(time.Until(exitAt), func() { close(lifetimeOver) })
 		}()
-		o.log.Info("this worker has a lifetime", "lifetime", o.lifetime.Round(time.Second), "ends", o.born.Add(o.lifetime).Format(time.RFC3339))
+		o.log.Info("this worker has a lifetime", "lifetime", o.lifetime.Round(time.Second), "ends", o.started.Add(o.lifetime).Format(time.RFC3339))
 	} else if os.Getenv("SLURM_JOB_ID") != "" && os.Getenv(batch.EndVariable) == "" && !o.tunnel.InAllocation() {
 		o.log.Warn("this worker does not know the end of its allocation: set --lifetime, or " + batch.EndVariable)
 	}
 	if o.idleExit > 0 {
-		go func() { stop(awaitIdleness(wanted, w, o.idleExit)) }()
+		go func() { stop(awaitIdleness(stopCtx, w, o.idleExit)) }()
 	}
 	ended := make(chan error, 1)
-	// The worker gets a context of its own, which the loop below cancels only after it has logged
+	// The worker gets a context of its own, which the code below cancels only after it has logged
 	// the drain. An idle worker could otherwise end before that message.
-	running, drain := context.WithCancelCause(context.WithoutCancel(ctx))
+	workerCtx, drain := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer drain(nil)
-	go func() { ended <- w.Run(running) }()
-	for stopping := ctx.Done(); ; {
+	go func() { ended <- w.Run(workerCtx) }()
+	var runErr error
+	hasReturned := false
+	select {
+	case <-ctx.Done():
+		o.log.Info("this worker takes no new tasks, and ends after its running attempts", "reason", endReason(ctx), "timeout", o.drainTimeout)
+		service.stopping()
+		service.send(fmt.Sprint("EXTEND_TIMEOUT_USEC=", (o.drainTimeout + endReserve).Microseconds()))
+		drain(context.Cause(ctx))
 		select {
-		case <-stopping:
-			stopping = nil
-			o.log.Info("this worker takes no new tasks, and ends after its running attempts", "reason", endReason(ctx), "timeout", o.drainTimeout)
-			service.stopping()
-			service.send(fmt.Sprint("EXTEND_TIMEOUT_USEC=", (o.drainTimeout + endReserve).Microseconds()))
-			drain(context.Cause(ctx))
-			continue
-		case <-exit: // the lifetime is over, so stop waiting for the worker
-		case err := <-ended:
-			if leaderstream.Stopped(err) {
-				o.log.Info("this worker has ended", "reason", "an operator has stopped it")
-				return nil
-			}
-			if err != nil {
-				return fmt.Errorf("worker: %w: %w", tasks.ErrDenied, uplink.Refusal(err))
-			}
-			stop(errors.New("its last attempt has ended")) // an earlier reason stays
+		case runErr = <-ended:
+			hasReturned = true
+		case <-lifetimeOver:
 		}
-		if cause := context.Cause(ctx); errors.Is(cause, tasks.ErrUnavailable) {
-			return cause
-		}
-		o.log.Info("this worker has ended", "reason", endReason(ctx))
-		return nil
+	case runErr = <-ended:
+		hasReturned = true
+	case <-lifetimeOver: // stop waiting for the worker
 	}
+	if hasReturned {
+		if leaderstream.Stopped(runErr) {
+			o.log.Info("this worker has ended", "reason", "an operator has stopped it")
+			return nil
+		}
+		if runErr != nil {
+			return fmt.Errorf("worker: %w: %w", tasks.ErrDenied, uplink.Refusal(runErr))
+		}
+		stop(errors.New("its last attempt has ended")) // an earlier reason stays
+	}
+	if cause := context.Cause(ctx); errors.Is(cause, tasks.ErrUnavailable) { // from idleClock
+		return cause
+	}
+	o.log.Info("this worker has ended", "reason", endReason(ctx))
+	return nil
 }
 
 // endReason describes why the context of a worker has ended.
@@ -158,16 +172,17 @@ func endReason(ctx context.Context) string {
 
 // awaitIdleness returns the reason when a worker has been idle for too long, or nil when ctx ends.
 func awaitIdleness(ctx context.Context, w *worker.Worker, limit time.Duration) error {
-	step := min(limit/10, time.Second)
-	ticks := time.NewTicker(step)
+	tick := min(limit/10, time.Second)
+	ticks := time.NewTicker(tick)
 	defer ticks.Stop()
-	for clock := (idleClock{limit: limit}); ; {
+	clock := idleClock{limit: limit}
+	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-ticks.C:
-			if why := clock.advance(w.Stats(), step); why != nil {
-				return why
+			if reason := clock.advance(w.Stats(), tick); reason != nil {
+				return reason
 			}
 		}
 	}
@@ -176,32 +191,33 @@ func awaitIdleness(ctx context.Context, w *worker.Worker, limit time.Duration) e
 // idleClock measures for how long a worker has had no task. Time without a leader counts
 // separately, because tasks may be waiting then.
 type idleClock struct {
-	limit    time.Duration
-	idle     time.Duration // with a leader, since the last attempt
-	away     time.Duration // since the last attempt or leader
-	finished uint64        // attempts at the last step
+	limit      time.Duration
+	idle       time.Duration // time with a leader since the last attempt
+	leaderless time.Duration // time since the last attempt or contact with a leader
+	finished   uint64        // number of finished attempts at the last tick
 }
 
-// advance adds the duration of one tick to the clock. s has the worker's statistics at the end of
-// that tick. It returns a reason if the worker must end.
-func (c *idleClock) advance(s worker.Stats, step time.Duration) error {
+// advance adds the duration of one tick to the clock. stats has the worker's statistics at the end
+// of that tick. It returns a reason if the worker must end.
+func (c *idleClock) advance(stats worker.Stats, tick time.Duration) error {
 	before := c.finished
-	c.finished = s.Succeeded + s.Failed
+	c.finished = stats.Succeeded + stats.Failed
 	// Open work is an attempt that has not begun, a report that the farm has not confirmed, or the
 	// unstored state of a loop.
-	hasOpenWork := s.Connected && (s.Waiting+s.Unsettled > 0 || s.HasWorkingCopies)
+	hasOpenWork := stats.Connected && (stats.Waiting+stats.Unsettled > 0 || stats.HasWorkingCopies)
 	switch {
-	case s.Running > 0 || c.finished != before || hasOpenWork:
-		c.idle, c.away = 0, 0
-	case s.Connected:
-		c.idle, c.away = c.idle+step, 0
+	case stats.Running > 0 || c.finished != before || hasOpenWork:
+		c.idle, c.leaderless = 0, 0
+	case stats.Connected:
+		c.idle += tick
+		c.leaderless = 0
 	default:
-		c.away += step
+		c.leaderless += tick
 	}
 	switch timeout := max(c.limit, outageTimeout); {
 	case c.idle > c.limit:
 		return errIdle
-	case c.away > timeout:
+	case c.leaderless > timeout:
 		return fmt.Errorf("worker: %w: no leader has answered for %v, so --idle-exit ends this worker", tasks.ErrUnavailable, timeout)
 	}
 	return nil

@@ -12,6 +12,9 @@ import (
 	"farm/internal/worker"
 )
 
+// A worker with a lifetime ends in the three steps of an endSchedule. If that lifetime is a Slurm
+// allocation, the schedule can move.
+
 // Slurm's end of an allocation is only a projection: "scontrol update" changes the time limit, and
 // a suspension does not count towards it. So a worker asks for the end again before each step that
 // it cannot undo. It also asks at long intervals, so that the farm knows which tasks still fit.
@@ -25,36 +28,40 @@ const (
 	minEndTimeout = 2 * time.Second
 )
 
-// lastSteps are the times at which a worker prepares the end of its lifetime.
-type lastSteps struct {
+// endSchedule has the times of the steps in which a worker ends its lifetime.
+type endSchedule struct {
 	drain    time.Time // it takes no more tasks
 	handOver time.Time // it returns the running attempts
 	exit     time.Time // it ends, whatever it still waits for
 }
 
-// planEnd divides a lifetime. A short one has shorter steps, so that the worker takes tasks for
-// some time.
-func planEnd(born time.Time, lifetime, drainTimeout time.Duration) lastSteps {
+// planEnd returns the schedule for a lifetime. A short lifetime has shorter steps, so that the
+// worker takes tasks for some time.
+func planEnd(started time.Time, lifetime, drainTimeout time.Duration) endSchedule {
 	reserve := min(endReserve, lifetime/4)
 	handOver := lifetime - reserve
-	return lastSteps{drain: born.Add(handOver - min(drainTimeout, handOver/2)), handOver: born.Add(handOver), exit: born.Add(lifetime - reserve/5)}
+	return endSchedule{
+		drain:    started.Add(handOver - min(drainTimeout, handOver/2)),
+		handOver: started.Add(handOver),
+		exit:     started.Add(lifetime - reserve/5), // the rest is for the exit of the process
+	}
 }
 
-// lifespan leads a worker to the end of its lifetime.
+// lifespan follows the endSchedule of a worker, and updates it when Slurm moves the end.
 type lifespan struct {
-	born         time.Time
+	started      time.Time
 	lifetime     time.Duration
 	drainTimeout time.Duration
-	steps        lastSteps
+	schedule     endSchedule
 	log          *slog.Logger
 
-	// Asks Slurm for the end; nil if the lifetime is fixed.
+	// askEnd asks Slurm for the end of the allocation. It is nil if the lifetime is fixed.
 	askEnd  func(context.Context) (time.Time, error)
 	moveEnd func(time.Duration) // shifts the time of the worker's hand-over
 }
 
 func (o *workerOptions) newLifespan(w *worker.Worker) *lifespan {
-	l := &lifespan{born: o.born, lifetime: o.lifetime, drainTimeout: o.drainTimeout, steps: planEnd(o.born, o.lifetime, o.drainTimeout),
+	l := &lifespan{started: o.started, lifetime: o.lifetime, drainTimeout: o.drainTimeout, schedule: planEnd(o.started, o.lifetime, o.drainTimeout),
 		log: o.log, moveEnd: w.MoveEnd}
 	if o.slurmJob != "" {
 		l.askEnd = func(ctx context.Context) (time.Time, error) { return slurm.End(ctx, o.slurmJob) }
@@ -66,23 +73,23 @@ func (o *workerOptions) newLifespan(w *worker.Worker) *lifespan {
 // that is certain. ctx ends when the worker stops for another reason.
 func (l *lifespan) follow(ctx context.Context, drain func()) (exit time.Time) {
 	draining := false
-	for next := l.steps.drain; ; {
+	for next := l.schedule.drain; ; {
 		select {
 		case <-ctx.Done():
-			// A later end may have prolonged the drain, but a request to stop grants only the usual
-			// time.
-			if excess := time.Until(l.steps.handOver) - l.drainTimeout; draining && excess > 0 {
+			// If Slurm has moved the end during the drain, the hand-over can be far away. A request
+			// to stop grants only drainTimeout, so bring the hand-over forward.
+			if excess := time.Until(l.schedule.handOver) - l.drainTimeout; draining && excess > 0 {
 				l.moveEnd(-excess)
 			}
-			return l.steps.exit
+			return l.schedule.exit
 		case <-time.After(min(time.Until(next), askEndEvery)):
 		}
-		// Take the time before the question. A suspension can outdate the answer, so only the steps
-		// that were due at this time rely on it.
-		asked := time.Now()
-		err := l.update(ctx)
-		next = l.steps.drain
-		if asked.Before(next) {
+		// Read the clock before asking Slurm. If the process is suspended after the question, the
+		// answer is out of date, so it may decide only the steps that were due at askedAt.
+		askedAt := time.Now()
+		err := l.refreshEnd(ctx)
+		next = l.schedule.drain
+		if askedAt.Before(next) {
 			continue
 		}
 		if err != nil && !draining && ctx.Err() == nil {
@@ -90,40 +97,42 @@ func (l *lifespan) follow(ctx context.Context, drain func()) (exit time.Time) {
 		}
 		draining = true
 		drain()
-		left := l.steps.handOver.Sub(asked)
+		left := l.schedule.handOver.Sub(askedAt)
 		if left <= lastQuestionLead {
-			return l.steps.exit
+			return l.schedule.exit
 		}
-		next = asked.Add(left / 2)
+		next = askedAt.Add(left / 2)
 	}
 }
 
-// update adopts the present end of the allocation.
-func (l *lifespan) update(ctx context.Context) error {
+// refreshEnd adopts the present end of the allocation.
+func (l *lifespan) refreshEnd(ctx context.Context) error {
 	if l.askEnd == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, max(l.steps.handOver.Sub(l.steps.drain)/2, minEndTimeout))
+	ctx, cancel := context.WithTimeout(ctx, max(l.schedule.handOver.Sub(l.schedule.drain)/2, minEndTimeout))
 	defer cancel()
 	end, err := l.askEnd(ctx)
 	if err != nil {
 		return err
 	}
-	lifetime := min(end.Sub(l.born), maxWorkerTime)
-	if end.IsZero() {
+	lifetime := min(end.Sub(l.started), maxWorkerTime)
+	if end.IsZero() { // the allocation has no time limit
 		lifetime = maxWorkerTime
 	}
-	if lifetime < l.lifetime { // the new limit can be over already, but the worker needs time to return its attempts
-		lifetime = min(max(lifetime, time.Since(l.born)+endReserve), l.lifetime)
+	if lifetime < l.lifetime {
+		// The new end can be in the past, but the worker needs endReserve to return its attempts.
+		lifetime = min(max(lifetime, time.Since(l.started)+endReserve), l.lifetime)
 	}
 	if lifetime == l.lifetime {
 		return nil
 	}
-	steps := planEnd(l.born, lifetime, l.drainTimeout)
-	end = l.born.Add(lifetime)
+	steps := planEnd(l.started, lifetime, l.drainTimeout)
+	end = l.started.Add(lifetime)
+	// The commands that start from now on get the new end in their environment.
 	_ = os.Setenv(batch.EndVariable, strconv.FormatInt(end.Unix(), 10)) // the name is valid
-	l.moveEnd(steps.handOver.Sub(l.steps.handOver))
-	l.lifetime, l.steps = lifetime, steps
+	l.moveEnd(steps.handOver.Sub(l.schedule.handOver))
+	l.lifetime, l.schedule = lifetime, steps
 	l.log.Info("the end of this worker's allocation has moved", "ends", end.Format(time.RFC3339))
 	return nil
 }

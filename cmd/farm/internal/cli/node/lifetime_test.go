@@ -52,7 +52,7 @@ func TestLifetimeSettings(t *testing.T) {
 func TestPlanEnd(t *testing.T) {
 	born := time.Now()
 	end := born.Add(time.Hour)
-	if got, want := planEnd(born, time.Hour, time.Minute), (lastSteps{end.Add(-65 * time.Second), end.Add(-5 * time.Second), end.Add(-time.Second)}); got != want {
+	if got, want := planEnd(born, time.Hour, time.Minute), (endSchedule{end.Add(-65 * time.Second), end.Add(-5 * time.Second), end.Add(-time.Second)}); got != want {
 		t.Errorf("%v, want %v", got, want)
 	}
 	r := rand.New(rand.NewPCG(1, 2))
@@ -88,8 +88,8 @@ func TestLifetimeFollowsTheAllocation(t *testing.T) {
 		t.Setenv(batch.EndVariable, "")
 		synctest.Test(t, func(t *testing.T) {
 			born := time.Now()
-			l := &lifespan{born: born, lifetime: time.Hour, drainTimeout: time.Minute, steps: planEnd(born, time.Hour, time.Minute), log: slog.New(slog.DiscardHandler)}
-			handOver := l.steps.handOver
+			l := &lifespan{started: born, lifetime: time.Hour, drainTimeout: time.Minute, schedule: planEnd(born, time.Hour, time.Minute), log: slog.New(slog.DiscardHandler)}
+			handOver := l.schedule.handOver
 			l.moveEnd = func(d time.Duration) { handOver = handOver.Add(d) }
 			l.askEnd = func(context.Context) (time.Time, error) {
 				switch {

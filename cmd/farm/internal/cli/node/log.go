@@ -27,9 +27,10 @@ func (o *logOptions) logFlags() []cli.Flag {
 	}
 }
 
-// logger returns the log that the settings describe. A reader that stalls does not stop its
-// callers. Errors begin with verb. endLog must follow.
-func (o *logOptions) logger(verb string, s *console.Streams) (*slog.Logger, error) {
+// logger returns the log that the settings describe. Its lines pass through a lineQueue, so a
+// stalled reader of standard error does not block the process. Errors begin with verb. The caller
+// must call endLog in the end.
+func (o *logOptions) logger(verb string, streams *console.Streams) (*slog.Logger, error) {
 	var level slog.Level
 	if err := level.UnmarshalText([]byte(o.logLevel)); err != nil {
 		return nil, usage.Errorf("%s: --log-level %q is not debug, info, warn or error", verb, o.logLevel)
@@ -37,8 +38,9 @@ func (o *logOptions) logger(verb string, s *console.Streams) (*slog.Logger, erro
 	if o.logFormat != "text" && o.logFormat != "json" {
 		return nil, usage.Errorf("%s: --log-format %q is not text or json", verb, o.logFormat)
 	}
-	direct := slog.New(o.handler(s.Err, slog.LevelWarn))
-	o.logQueue = &lineQueue{to: s.Err, onDropped: func(lines int) {
+	// The queue itself reports dropped lines, so that report must bypass the queue.
+	direct := slog.New(o.handler(streams.Err, slog.LevelWarn))
+	o.logQueue = &lineQueue{to: streams.Err, onDropped: func(lines int) {
 		direct.Warn("the log has dropped lines, because its reader was too slow", "lines", lines)
 	}}
 	return slog.New(flushingHandler{o.handler(o.logQueue, level), o.logQueue}), nil
@@ -53,12 +55,12 @@ func (o *logOptions) handler(w io.Writer, level slog.Level) slog.Handler {
 	return slog.NewTextHandler(w, options)
 }
 
-// endLog writes the rest of the log. Later messages follow it, and cannot keep the process from
-// ending.
-func (o *logOptions) endLog(s *console.Streams) {
+// endLog flushes the log, and sends later messages through its queue. They then keep their order,
+// and a stalled reader cannot keep the process from ending.
+func (o *logOptions) endLog(streams *console.Streams) {
 	if o.logQueue != nil {
 		o.logQueue.flush()
-		s.Err = flushingWriter{o.logQueue}
+		streams.Err = flushingWriter{o.logQueue}
 	}
 }
 
@@ -84,20 +86,21 @@ func (h flushingHandler) WithGroup(name string) slog.Handler {
 }
 
 // logStart logs the problems that do not prevent a start: the settings of the process that the
-// system has refused (unprepared), and the variables without effect (ignored). It also logs each
-// later SIGHUP.
-func logStart(ctx context.Context, verb string, log *slog.Logger, unprepared, ignored []error) {
+// system has refused (processErrs), and the environment variables without effect (ignoredVars). It
+// also logs each later SIGHUP.
+func logStart(ctx context.Context, verb string, log *slog.Logger, processErrs, ignoredVars []error) {
 	logHangups(ctx, verb, log)
-	for _, err := range unprepared {
+	for _, err := range processErrs {
 		log.Warn("the system refuses a setting of this process", "error", err)
 	}
-	for _, reason := range ignored {
+	for _, reason := range ignoredVars {
 		log.Warn("an environment variable has no effect", "reason", reason)
 	}
 }
 
 // logFailure writes the error that ends the process to a JSON log, in which the usual message would
-// be an invalid line. It returns an error with the same exit code.
+// be an invalid line. It then returns a silent error with the same exit code. With a text log, it
+// returns err unchanged.
 func (o *logOptions) logFailure(log *slog.Logger, message string, err error) error {
 	if err == nil || o.logFormat != "json" {
 		return err

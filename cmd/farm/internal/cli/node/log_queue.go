@@ -11,10 +11,10 @@ import (
 const (
 	maxQueuedBytes = 1 << 20
 	// Write waits up to lineWait until its line is written, so that the line survives a crash of
-	// the process. If that wait runs out, the reader is slow, and Write does not wait at all for
-	// the time hurryFor.
-	lineWait = 50 * time.Millisecond
-	hurryFor = 10 * time.Second
+	// the process. If that wait runs out, the reader is slow, and Write stops waiting for
+	// noWaitPeriod.
+	lineWait     = 50 * time.Millisecond
+	noWaitPeriod = 10 * time.Second
 	// flushWait is the longest wait for the lines that may be the last ones of the process.
 	flushWait = 2 * time.Second
 )
@@ -27,13 +27,13 @@ type lineQueue struct {
 	// be nil.
 	onDropped func(lines int)
 
-	mu         sync.Mutex
-	lines      []queuedLine
-	bytes      int           // of lines, and of the one that is being written
-	dropped    int           // lines since the newest one in lines
-	emptied    chan struct{} // closed when drain ends; nil while it does not run
-	hurryUntil time.Time     // until then, Write does not wait
-	stalled    bool          // flush has given up, and the queue has not been empty since then
+	mu          sync.Mutex
+	lines       []queuedLine
+	bytes       int           // of lines, and of the one that is being written
+	dropped     int           // lines since the newest one in lines
+	emptied     chan struct{} // closed when drain ends; nil while it does not run
+	noWaitUntil time.Time     // until then, Write does not wait
+	stalled     bool          // flush has given up, and the queue has not been empty since then
 }
 
 // queuedLine is a line with the number of dropped lines before it.
@@ -47,7 +47,7 @@ func (q *lineQueue) Write(line []byte) (int, error) {
 	if emptied := q.add(line); emptied != nil && !closesWithin(emptied, lineWait) {
 		q.mu.Lock()
 		defer q.mu.Unlock()
-		q.hurryUntil = time.Now().Add(hurryFor)
+		q.noWaitUntil = time.Now().Add(noWaitPeriod)
 	}
 	return len(line), nil
 }
@@ -60,7 +60,7 @@ func (q *lineQueue) add(line []byte) <-chan struct{} {
 		q.dropped++
 		return nil
 	}
-	q.lines = append(q.lines, queuedLine{bytes.Clone(line), q.dropped})
+	q.lines = append(q.lines, queuedLine{text: bytes.Clone(line), dropped: q.dropped})
 	q.bytes += len(line)
 	q.dropped = 0
 	if q.emptied != nil { // the reader is behind
@@ -68,7 +68,7 @@ func (q *lineQueue) add(line []byte) <-chan struct{} {
 	}
 	q.emptied = make(chan struct{})
 	go q.drain()
-	if time.Now().Before(q.hurryUntil) {
+	if time.Now().Before(q.noWaitUntil) {
 		return nil
 	}
 	return q.emptied
@@ -97,8 +97,9 @@ func (q *lineQueue) next(written int) (line queuedLine, ok bool) {
 		line = q.lines[0]
 		q.lines[0] = queuedLine{}
 		q.lines = q.lines[1:]
-	case q.dropped > 0:
-		line.dropped, q.dropped = q.dropped, 0
+	case q.dropped > 0: // a line without text reports the last dropped lines
+		line.dropped = q.dropped
+		q.dropped = 0
 	default:
 		close(q.emptied)
 		q.emptied, q.stalled = nil, false
@@ -118,7 +119,7 @@ func (q *lineQueue) flush() {
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.stalled = q.emptied == emptied
+	q.stalled = q.emptied == emptied // false if the queue has been emptied meanwhile
 }
 
 func closesWithin(c <-chan struct{}, limit time.Duration) bool {

@@ -45,8 +45,8 @@ func ownMemoryFlag(bytes *int64) cli.Flag {
 }
 
 func warnOfLittleMemory(log *slog.Logger) {
-	if m := offer.Enforced(); m.Memory > 0 && m.Memory < leastNodeMemory {
-		log.Warn("a large backlog can end this node: give it more memory", "found", m.String(), "minimum", resources.FormatSize(leastNodeMemory))
+	if machine := offer.Enforced(); machine.Memory > 0 && machine.Memory < leastNodeMemory {
+		log.Warn("a large backlog can end this node: give it more memory", "found", machine.String(), "minimum", resources.FormatSize(leastNodeMemory))
 	}
 }
 
@@ -54,22 +54,22 @@ func warnOfLittleMemory(log *slog.Logger) {
 const leastHeapLimit = 64 << 20
 
 // limitHeap makes the process collect garbage before it has used all its memory. Go would let the
-// heap double regardless. Under ulimit -d the threshold follows the threads of the process until
-// ctx ends.
-func limitHeap(ctx context.Context, m offer.Machine) {
-	if m.Memory == 0 || os.Getenv("GOMEMLIMIT") != "" {
+// heap double regardless. Under ulimit -d the limit depends on the number of threads, so a
+// goroutine updates it until ctx ends.
+func limitHeap(ctx context.Context, machine offer.Machine) {
+	if machine.Memory == 0 || os.Getenv("GOMEMLIMIT") != "" {
 		return
 	}
-	if m.MemorySource != "ulimit -d" {
-		debug.SetMemoryLimit(heapLimit(m))
+	if machine.MemorySource != "ulimit -d" {
+		debug.SetMemoryLimit(heapLimit(machine))
 		return
 	}
-	debug.SetMemoryLimit(mappedHeapLimit(m))
+	debug.SetMemoryLimit(mappedHeapLimit(machine))
 	go func() {
 		for tick := time.Tick(time.Second); ; {
 			select {
 			case <-tick:
-				debug.SetMemoryLimit(mappedHeapLimit(m))
+				debug.SetMemoryLimit(mappedHeapLimit(machine))
 			case <-ctx.Done():
 				return
 			}
@@ -79,26 +79,27 @@ func limitHeap(ctx context.Context, m offer.Machine) {
 
 // mappedHeapLimit is heapLimit under ulimit -d, which also counts memory that Go does not manage:
 // the variables of the program, and with cgo a stack of usually 8 MiB for each thread. On a small
-// node these would take all space for the gaps.
-func mappedHeapLimit(m offer.Machine) int64 {
-	available := m.Memory - (mappedBytes() - runtimeBytes("total"))
-	return max(min(heapLimit(m), available/4*3), leastHeapLimit)
+// node that memory would use up the reserve of heapLimit, so a quarter of the rest stays free too.
+func mappedHeapLimit(machine offer.Machine) int64 {
+	unmanaged := mappedBytes() - runtimeBytes("total")
+	available := machine.Memory - unmanaged
+	return max(min(heapLimit(machine), available/4*3), leastHeapLimit)
 }
 
 // heapLimit leaves a third of the memory for gaps in the heap, and for allocations during a
 // collection.
-func heapLimit(m offer.Machine) int64 { return max(m.Memory/3*2, leastHeapLimit) }
+func heapLimit(machine offer.Machine) int64 { return max(machine.Memory/3*2, leastHeapLimit) }
 
 // refuseLargeValues makes the node refuse values for which the system could end it. A soft limit
 // such as GOMEMLIMIT refuses nothing.
 func refuseLargeValues() {
-	m := offer.Enforced()
-	if m.Memory == 0 {
+	machine := offer.Enforced()
+	if machine.Memory == 0 {
 		return
 	}
-	limits := memoryLimits{heap: heapLimit(m), source: m.MemorySource}
-	if strings.HasPrefix(m.MemorySource, "ulimit") {
-		limits.mapped = m.Memory
+	limits := memoryLimits{heap: heapLimit(machine), source: machine.MemorySource}
+	if strings.HasPrefix(machine.MemorySource, "ulimit") {
+		limits.mapped = machine.Memory
 	}
 	headroom.SetCheck(limits.check)
 }
@@ -116,9 +117,10 @@ func (l memoryLimits) check(size int64) *headroom.Error {
 	// A block above 1/widePart of the mapped memory is wide. A collection comes first, so that the
 	// block can reuse the place of garbage.
 	const widePart = 64
-	l.heap += memory.Borrowed()
+	l.heap += memory.Borrowed() // a temporary rise of the limit; l is a copy
 	isWide := l.mapped > 0 && size > l.mapped/widePart
-	if isWide || heapBytes("objects")+2*size > l.heap || !l.canPlace(size) {
+	overfillsHeap := heapBytes("objects")+2*size > l.heap
+	if isWide || overfillsHeap || !l.canPlace(size) {
 		runtime.GC()
 	}
 	if needed := heapBytes("objects") + 2*size; needed > l.heap {
@@ -128,7 +130,8 @@ func (l memoryLimits) check(size int64) *headroom.Error {
 	}
 	if !l.canPlace(size) {
 		reason := fmt.Sprintf("its ulimit of %d MiB leaves no room for %d MiB in one piece", l.mapped>>20, size>>20)
-		return &headroom.Error{Reason: reason, Missing: gapPart*size - gapBytes()}
+		// Missing is the amount by which the gaps must grow until the block fits into one of them.
+		return &headroom.Error{Reason: reason, Missing: gapDivisor*size - gapBytes()}
 	}
 	return nil
 }
@@ -139,16 +142,17 @@ func (l memoryLimits) check(size int64) *headroom.Error {
 // find a gap but does not.
 func (l memoryLimits) canPlace(size int64) bool {
 	const reservePart = 8
-	if l.mapped == 0 || size <= gapBytes()/gapPart {
+	if l.mapped == 0 || size <= gapBytes()/gapDivisor {
 		return true
 	}
 	return mappedBytes()+size <= l.mapped-l.mapped/reservePart
 }
 
-// gapPart estimates the largest gap in the heap: a block probably finds a gap if it is at most the
-// total size of all gaps divided by gapPart.
-const gapPart = 5
+// gapDivisor estimates the largest gap in the heap: a block probably finds a gap if it is at most
+// the total size of all gaps divided by gapDivisor.
+const gapDivisor = 5
 
+// gapBytes returns the total size of the gaps in the heap.
 func gapBytes() int64 { return heapBytes("free") + heapBytes("released") }
 
 // heapBytes returns the size of a class of the heap. The class "objects" includes garbage.

@@ -1,5 +1,6 @@
 // Package node runs a node or a worker in this process, with its settings from flags, variables and
-// a file. It also checks and recovers the data folder of a node. It is never the client of a farm.
+// a file. It also checks and recovers the data folder of a node. With --ssh or --slurm, "farm
+// worker" starts workers on other machines instead.
 package node
 
 import (
@@ -32,7 +33,7 @@ type actions struct {
 // Commands returns the commands of this package. nodeVerbs and workerVerbs are further verbs of
 // "farm node" and "farm worker".
 func Commands(streams *console.Streams, version string, nodeVerbs, workerVerbs []*cli.Command) []*cli.Command {
-	a := &actions{streams, version}
+	a := &actions{io: streams, version: version}
 	return []*cli.Command{a.nodeCommand(nodeVerbs), a.workerCommand(workerVerbs), a.verifyCommand()}
 }
 
@@ -40,17 +41,18 @@ func Commands(streams *console.Streams, version string, nodeVerbs, workerVerbs [
 // leadership. Running attempts have the first ten seconds.
 const stopTimeout = 14 * time.Second
 
+// nodeOptions are the settings of "farm node".
 type nodeOptions struct {
 	replica.Config
 	monitorOptions
 	pageOptions
 	offer       offer.Offer // as the flags state it; validate fills in the defaults
-	awaitsInput bool
-	ownMemory   int64 // bytes; 0: not stated
+	awaitsInput bool        // --await-input
+	ownMemory   int64       // bytes; 0: not stated
 }
 
 func (a *actions) nodeCommand(verbs []*cli.Command) *cli.Command {
-	o := nodeOptions{Config: replica.Config{Version: a.version}}
+	opts := nodeOptions{Config: replica.Config{Version: a.version}}
 	return &cli.Command{
 		Name:        "node",
 		Usage:       "run a node, or list, drain, remove and recover nodes",
@@ -66,28 +68,28 @@ func (a *actions) nodeCommand(verbs []*cli.Command) *cli.Command {
 		Flags: slices.Concat([]cli.Flag{
 			&cli.StringFlag{Name: "config", Usage: "read settings from the TOML `FILE`"},
 			&cli.BoolFlag{Name: "check", Usage: "report mistakes in the settings, the data folder and the addresses, and start nothing"},
-			&cli.StringFlag{Name: "data", Usage: "store the data of the node in `FOLDER`", Destination: &o.Data},
-			&cli.StringFlag{Name: "listen", Usage: "serve clients and other nodes at `ADDRESS`", Value: "127.0.0.1:7401", Destination: &o.Listen},
-			&cli.StringFlag{Name: "raft", Usage: "serve replication at `ADDRESS`", Value: "127.0.0.1:7400", Destination: &o.Raft},
-			&cli.StringFlag{Name: "advertise", Usage: "make others use `ADDRESS` instead of --listen, for example behind a proxy", Destination: &o.Advertise},
-			&cli.StringFlag{Name: "advertise-raft", Usage: "make other nodes use `ADDRESS` instead of --raft", Destination: &o.AdvertiseRaft},
+			&cli.StringFlag{Name: "data", Usage: "store the data of the node in `FOLDER`", Destination: &opts.Data},
+			&cli.StringFlag{Name: "listen", Usage: "serve clients and other nodes at `ADDRESS`", Value: "127.0.0.1:7401", Destination: &opts.Listen},
+			&cli.StringFlag{Name: "raft", Usage: "serve replication at `ADDRESS`", Value: "127.0.0.1:7400", Destination: &opts.Raft},
+			&cli.StringFlag{Name: "advertise", Usage: "make others use `ADDRESS` instead of --listen, for example behind a proxy", Destination: &opts.Advertise},
+			&cli.StringFlag{Name: "advertise-raft", Usage: "make other nodes use `ADDRESS` instead of --raft", Destination: &opts.AdvertiseRaft},
 			&cli.StringFlag{Name: "join", Usage: "find the cluster through `ADDRESSES` of its nodes, separated by commas; this node may be among them"},
-			&cli.IntFlag{Name: "bootstrap-expect", Usage: "start a new cluster as soon as `N` nodes have found each other", Destination: &o.BootstrapExpect},
+			&cli.IntFlag{Name: "bootstrap-expect", Usage: "start a new cluster as soon as `N` nodes have found each other", Destination: &opts.BootstrapExpect},
 			&cli.StringFlag{Name: "secret", Aliases: []string{"token-file"}, Usage: "start or join a secured farm with the secret or token in `FILE` (\"farm secret create\")"},
 			&cli.StringFlag{Name: "token", Usage: "join a secured farm with `TOKEN` (\"farm token create --node\")"},
 			&cli.BoolFlag{Name: "open", Usage: "without a secret, start a farm that accepts everybody; a secured farm stays secured"},
-			&cli.IntFlag{Name: "slots", Usage: "run up to `N` attempts at a time (default: the number of CPUs)", Destination: &o.Slots},
-			&cli.BoolFlag{Name: "no-work", Usage: "run no tasks on this node, and leave them to workers", Destination: &o.NoWork},
-			&cli.BoolFlag{Name: "await-input", Hidden: true, Usage: "admit workers only after a byte has arrived on standard input", Destination: &o.awaitsInput},
-			&cli.BoolFlag{Name: "no-resources", Usage: "run only tasks that ask for no CPUs, memory or other resources", Destination: &o.NoResources},
-			ownMemoryFlag(&o.ownMemory),
-			cmdline.LabelFlag("give the node the label `KEY=VALUE`, which tasks can require; may be repeated", &o.Labels),
-			&cli.StringFlag{Name: "id", Usage: "call the node `NAME` (default: the name in its data, or a new one)", Destination: &o.ID},
-			&cli.StringFlag{Name: "log-store", Usage: "store the log as `KIND`, wal or boltdb; fixed at the first start (default: wal)", Destination: &o.LogStore},
-			&cli.IntFlag{Name: "snapshot-entries", Usage: "cut the log to its newest 10,240 entries after `N` new ones; large entries go earlier (default: 8192)", Destination: &o.SnapshotEntries},
-			cmdline.DurationFlag("patience", "while this node is silent, let the farm wait up to `TIME` for its long attempts (default: 5m)", &o.Patience),
-			cmdline.DurationFlag("snapshot-every", "check every `TIME` whether the log has too many entries (default: 20s)", &o.SnapshotEvery),
-		}, cmdline.OfferFlags(&o.offer), allowFlags(&o.Allow), o.monitorFlags(), o.pageFlags(), o.levelFlags()),
+			&cli.IntFlag{Name: "slots", Usage: "run up to `N` attempts at a time (default: the number of CPUs)", Destination: &opts.Slots},
+			&cli.BoolFlag{Name: "no-work", Usage: "run no tasks on this node, and leave them to workers", Destination: &opts.NoWork},
+			&cli.BoolFlag{Name: "await-input", Hidden: true, Usage: "admit workers only after a byte has arrived on standard input", Destination: &opts.awaitsInput},
+			&cli.BoolFlag{Name: "no-resources", Usage: "run only tasks that ask for no CPUs, memory or other resources", Destination: &opts.NoResources},
+			ownMemoryFlag(&opts.ownMemory),
+			cmdline.LabelFlag("give the node the label `KEY=VALUE`, which tasks can require; may be repeated", &opts.Labels),
+			&cli.StringFlag{Name: "id", Usage: "call the node `NAME` (default: the name in its data, or a new one)", Destination: &opts.ID},
+			&cli.StringFlag{Name: "log-store", Usage: "store the log as `KIND`, wal or boltdb; fixed at the first start (default: wal)", Destination: &opts.LogStore},
+			&cli.IntFlag{Name: "snapshot-entries", Usage: "cut the log to its newest 10,240 entries after `N` new ones; large entries go earlier (default: 8192)", Destination: &opts.SnapshotEntries},
+			cmdline.DurationFlag("patience", "while this node is silent, let the farm wait up to `TIME` for its long attempts (default: 5m)", &opts.Patience),
+			cmdline.DurationFlag("snapshot-every", "check every `TIME` whether the log has too many entries (default: 20s)", &opts.SnapshotEvery),
+		}, cmdline.OfferFlags(&opts.offer), allowFlags(&opts.Allow), opts.monitorFlags(), opts.pageFlags(), opts.levelFlags()),
 		Action: func(c *cli.Context) error {
 			a.io.Err = concealingWriter{a.io.Err}
 			if c.NArg() > 0 && !c.IsSet("data") {
@@ -96,30 +98,31 @@ func (a *actions) nodeCommand(verbs []*cli.Command) *cli.Command {
 			if _, err := cmdline.WantArgs(c, 0, 0); err != nil {
 				return err
 			}
-			return a.checkOrRunNode(c, &o)
+			return a.checkOrRunNode(c, &opts)
 		},
 	}
 }
 
-func (a *actions) checkOrRunNode(c *cli.Context, o *nodeOptions) error {
-	defer o.endLog(a.io)
-	unprepared := prepareProcess(c.Context)
-	ignored, err := loadSettings(c, os.Environ())
+// checkOrRunNode loads the settings, and then runs the node, or with --check only examines them.
+func (a *actions) checkOrRunNode(c *cli.Context, opts *nodeOptions) error {
+	defer opts.endLog(a.io)
+	processErrs := prepareProcess(c.Context)
+	ignoredVars, err := loadSettings(c, os.Environ())
 	if err == nil {
-		err = o.validate(c, a.io)
+		err = opts.validate(c, a.io)
 	}
 	if err != nil {
-		return a.reportMistakes(errors.Join(append(ignored, err)...))
+		return a.reportSettingErrors(errors.Join(append(ignoredVars, err)...))
 	}
 	if c.Bool("check") {
-		return a.checkNode(o, ignored)
+		return a.checkNode(opts, ignoredVars)
 	}
-	logStart(c.Context, "node", o.Logger, unprepared, ignored)
-	return o.logFailure(o.Logger, "this node ends", a.runNode(c.Context, o))
+	logStart(c.Context, "node", opts.Logger, processErrs, ignoredVars)
+	return opts.logFailure(opts.Logger, "this node ends", a.runNode(c.Context, opts))
 }
 
 // validate completes Config from the flags, and returns the mistakes in them.
-func (o *nodeOptions) validate(c *cli.Context, s *console.Streams) error {
+func (o *nodeOptions) validate(c *cli.Context, streams *console.Streams) error {
 	var tokenErr, joinErr, workErr error
 	hideToken(c, &o.Allow, "secret")
 	o.Token, tokenErr = cmdline.TokenFromFlags(c, "secret")
@@ -132,24 +135,26 @@ func (o *nodeOptions) validate(c *cli.Context, s *console.Streams) error {
 	}
 	o.defaultAddrs = !c.IsSet("listen") && !c.IsSet("raft")
 	o.defaultSample = !c.IsSet("trace-sample")
+	// Config.Validate fills in the default CPUs and memory, so copy the offer there and back.
 	o.CPUs, o.Memory, o.Resources = o.offer.CPUs, o.offer.Memory, o.offer.Units
-	err := errors.Join(tokenErr, workErr, checkHidden(c), o.setUpMonitoring(s), o.setUpPages(), cmp.Or(joinErr, o.Validate()))
+	err := errors.Join(tokenErr, workErr, checkHidden(c), o.setUpMonitoring(streams), o.setUpPages(), cmp.Or(joinErr, o.Validate()))
 	o.offer.CPUs, o.offer.Memory = o.CPUs, o.Memory
 	return err
 }
 
-func (a *actions) runNode(ctx context.Context, o *nodeOptions) error {
-	service := notifyLoading(o.Logger, time.Tick(extendEvery))
+// runNode runs a node until ctx ends or the node fails, and keeps systemd informed.
+func (a *actions) runNode(ctx context.Context, opts *nodeOptions) error {
+	service := notifyLoading(opts.Logger, time.Tick(extendEvery))
 	defer service.stopExtending()
-	o.OnListen = service.listening
-	if o.awaitsInput {
-		o.AdmitWorkers = firstByte(a.io.In)
+	opts.OnListen = service.listening
+	if opts.awaitsInput {
+		opts.AdmitWorkers = firstByte(a.io.In)
 	}
 	machine := offer.Detect()
-	offer.SetOwnMemory(o.ownMemory)
+	offer.SetOwnMemory(opts.ownMemory)
 	limitHeap(ctx, machine.Own())
 	refuseLargeValues()
-	n, err := replica.Start(ctx, o.Config)
+	node, err := replica.Start(ctx, opts.Config)
 	if errors.Is(err, replica.ErrDataInUse) {
 		// Return only the text, without the kind of the error. The exit code of a refusal would
 		// keep systemd from starting the node again when the folder is free.
@@ -158,25 +163,25 @@ func (a *actions) runNode(ctx context.Context, o *nodeOptions) error {
 	if err != nil {
 		return err
 	}
-	warnOfLittleMemory(o.Logger)
-	if o.offer.CPUs > 0 {
-		logOffer(o.Logger.With("node", n.ID()), "node", machine, o.offer)
+	warnOfLittleMemory(opts.Logger)
+	if opts.offer.CPUs > 0 { // the node offers resources
+		logOffer(opts.Logger.With("node", node.ID()), "node", machine, opts.offer)
 	}
-	tend, stop := context.WithCancel(ctx)
+	gcCtx, stop := context.WithCancel(ctx)
 	defer stop()
-	go gcpace.Adjust(tend, gcpace.NodeGarbage)
+	go gcpace.Adjust(gcCtx, gcpace.NodeGarbage)
 	out := &lineQueue{to: a.io.Out} // standard output can have the same stalled reader as the log
 	defer out.flush()
-	fmt.Fprintf(out, "ready id=%s api=%s raft=%s\n", n.ID(), n.API(), n.RaftAddr())
-	service.serving(n.ID(), n.API())
+	fmt.Fprintf(out, "ready id=%s api=%s raft=%s\n", node.ID(), node.API(), node.RaftAddr())
+	service.serving(node.ID(), node.API())
 	select {
 	case <-ctx.Done():
 		service.stopping()
-		limit, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
+		stopCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
 		defer cancel()
-		return wrapError(n.Stop(limit), "stop")
-	case <-n.Done():
-		return wrapError(n.Err(), "node")
+		return wrapError(node.Stop(stopCtx), "stop")
+	case <-node.Done():
+		return wrapError(node.Err(), "node")
 	}
 }
 

@@ -10,21 +10,22 @@ import (
 	"farm/replica"
 )
 
-// checkNode is "farm node --check" for valid options. ignored has the unknown environment
+// checkNode is "farm node --check" for valid options. ignoredVars has the unknown environment
 // variables.
-func (a *actions) checkNode(o *nodeOptions, ignored []error) error {
-	if err := errors.Join(append(ignored, replica.Check(o.Config))...); err != nil {
-		return a.reportMistakes(err)
+func (a *actions) checkNode(opts *nodeOptions, ignoredVars []error) error {
+	if err := errors.Join(append(ignoredVars, replica.Check(opts.Config))...); err != nil {
+		return a.reportSettingErrors(err)
 	}
-	if o.offer.CPUs > 0 {
-		a.io.Message("this process may use %v; the node offers %s", offer.Detect(), describeOffer(o.Slots, o.offer))
+	if opts.offer.CPUs > 0 { // the node offers resources
+		a.io.Message("this process may use %v; the node offers %s", offer.Detect(), describeOffer(opts.Slots, opts.offer))
 	}
-	fmt.Fprintf(a.io.Out, "ok data=%s api=%s raft=%s\n", o.Data, o.Listen, o.Raft)
+	fmt.Fprintf(a.io.Out, "ok data=%s api=%s raft=%s\n", opts.Data, opts.Listen, opts.Raft)
 	return nil
 }
 
-// reportMistakes prints each of the joined errors as a message, and returns an error for ExitUsage.
-func (a *actions) reportMistakes(err error) error {
+// reportSettingErrors prints each of the joined errors as a message. It returns an error that
+// prints nothing more, and gives the exit code for wrong usage.
+func (a *actions) reportSettingErrors(err error) error {
 	for line := range strings.SplitSeq(err.Error(), "\n") {
 		a.io.Message("%s", line)
 	}

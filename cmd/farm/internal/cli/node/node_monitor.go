@@ -35,33 +35,37 @@ func (o *nodeOptions) monitorFlags() []cli.Flag {
 }
 
 // setUpMonitoring checks the settings and copies them to Config. It starts nothing.
-func (o *nodeOptions) setUpMonitoring(s *console.Streams) (err error) {
-	if o.Logger, err = o.logger("node", s); err != nil {
+func (o *nodeOptions) setUpMonitoring(streams *console.Streams) (err error) {
+	if o.Logger, err = o.logger("node", streams); err != nil {
 		return err
 	}
 	o.Traces.AdoptEnvironment(!o.defaultSample, o.Logger)
 	switch {
 	case o.httpAddr == "off":
+		return nil
 	case o.httpAddr != "":
 		o.HTTP.Address = o.httpAddr
 	case o.mayNeedHTTPPort():
-		o.HTTP.Address, o.HTTP.Optional = "127.0.0.1:0", true
+		o.HTTP.Address, o.HTTP.Optional = "127.0.0.1:0", true // any free port
 	default:
 		o.HTTP.Address, o.HTTP.Optional = defaultHTTP, true
 	}
 	return nil
 }
 
-// mayNeedHTTPPort reports whether a node may need the default HTTP port for its API or for raft.
-// Scripts that start several nodes on one machine often count their ports up from 7400.
+// mayNeedHTTPPort reports whether this node or another one on its machine may need the default HTTP
+// port for its API or for raft. Scripts that start several nodes on one machine often count their
+// ports up from 7400.
 func (o *nodeOptions) mayNeedHTTPPort() bool {
-	loopback := func(addr string) bool {
+	isLoopback := func(addr string) bool {
 		host, _, _ := net.SplitHostPort(addr)
 		return host == "localhost" || net.ParseIP(host).IsLoopback()
 	}
-	own := []string{o.Listen, o.Raft, o.Advertise, o.AdvertiseRaft}
-	return !o.defaultAddrs && slices.ContainsFunc(own, loopback) || slices.ContainsFunc(o.Join, loopback) ||
-		slices.ContainsFunc(slices.Concat(own, o.Join), func(addr string) bool {
-			return strings.HasSuffix(addr, defaultHTTPPort) || strings.HasSuffix(addr, ":7403") // raft usually has the port below the API
-		})
+	ownAddrs := []string{o.Listen, o.Raft, o.Advertise, o.AdvertiseRaft}
+	sharesMachine := (!o.defaultAddrs && slices.ContainsFunc(ownAddrs, isLoopback)) || slices.ContainsFunc(o.Join, isLoopback)
+	takesHTTPPort := func(addr string) bool {
+		// Raft usually has the port below that of the API, so an API at 7403 implies 7402.
+		return strings.HasSuffix(addr, defaultHTTPPort) || strings.HasSuffix(addr, ":7403")
+	}
+	return sharesMachine || slices.ContainsFunc(slices.Concat(ownAddrs, o.Join), takesHTTPPort)
 }

@@ -31,19 +31,19 @@ func (o *nodeOptions) setUpPages() error {
 	if o.noDashboard {
 		return nil
 	}
-	public := &url.URL{}
+	publicURL := &url.URL{}
 	if o.dashboardURL != "" {
 		var err error
-		if public, err = dashboard.ParseURL(o.dashboardURL); err != nil {
+		if publicURL, err = dashboard.ParseURL(o.dashboardURL); err != nil {
 			return usage.Errorf("node: --dashboard-url: %v", err)
 		}
 	}
-	o.Pages = func(ctx context.Context, api string) http.Handler {
-		pages := dashboard.New(ctx, dashboard.Setup{URL: public, Nodes: []string{api}})
-		routes := httpapi.New(ctx, httpapi.Setup{Nodes: []string{api}, Host: public.Hostname()})
+	o.Pages = func(ctx context.Context, apiAddr string) http.Handler {
+		pages := dashboard.New(ctx, dashboard.Setup{URL: publicURL, Nodes: []string{apiAddr}})
+		apiHandler := httpapi.New(ctx, httpapi.Setup{Nodes: []string{apiAddr}, Host: publicURL.Hostname()})
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if strings.HasPrefix(r.URL.Path, httpapi.Prefix) {
-				routes.ServeHTTP(w, r)
+				apiHandler.ServeHTTP(w, r)
 			} else {
 				pages.ServeHTTP(w, r)
 			}

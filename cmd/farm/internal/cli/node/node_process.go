@@ -13,13 +13,13 @@ import (
 	"farm/internal/credential"
 )
 
-// OwnProcess is the key of a context value that main sets. It permits a command to change its
-// process.
+// OwnProcess is the key of a context value that main sets. It permits a command to change its whole
+// process, which a command that runs inside a test must not do.
 type OwnProcess struct{}
 
 // prepareProcess adapts the process to a node or worker, and returns an error for each setting that
-// the system has refused. It can execute the program again, so it must come before anything reads a
-// file that may be a pipe.
+// the system has refused. To set the timer slack, it may execute the program again, so it must come
+// before anything reads a file that may be a pipe.
 func prepareProcess(ctx context.Context) (refused []error) {
 	if ctx.Value(OwnProcess{}) == nil {
 		return nil

@@ -20,6 +20,10 @@ import (
 	"farm/internal/tables/scan"
 )
 
+// Each flag of "farm node" and "farm worker" can also come from an environment variable, or from
+// the TOML file of --config. The command line is the strongest of these sources, and the file is
+// the weakest. loadSettings turns the other two sources into flags, so later code reads only flags.
+
 // settingPrefix returns the beginning of the environment variables of "farm node" or "farm worker".
 // With the prefix FARM_ alone, --token would take the FARM_TOKEN of a client.
 func settingPrefix(verb string) string { return "FARM_" + strings.ToUpper(verb) + "_" }
@@ -37,25 +41,25 @@ var serviceVariable = sync.OnceValue(func() *regexp.Regexp {
 // line, sets one of them, the others are ignored in weaker sources, such as the file.
 var alternativeFlags = map[string][]string{"secret": {"token"}, "token-file": {"token"}, "token": {"secret", "token-file"}}
 
-// nodeSetting is the value of a flag in the environment or in a file.
-type nodeSetting struct {
+// setting is the value of a flag in the environment or in a file.
+type setting struct {
 	flag   cli.Flag
 	values []string // one for each use of the flag
 	origin string   // the variable, or the file and key
 }
 
 // loadSettings sets the flags that the command line lacks: first from the environment, and then
-// from the file of --config. ignored describes variables that name no flag. They do not prevent a
-// start, because scripts can use such names for their own purposes.
-func loadSettings(c *cli.Context, environment []string) (ignored []error, err error) {
+// from the file of --config. ignoredVars describes variables that name no flag. They do not prevent
+// a start, because scripts can use such names for their own purposes.
+func loadSettings(c *cli.Context, environment []string) (ignoredVars []error, err error) {
 	flags := withoutFlags(c.Command.Flags, "help", "check")
-	settings, ignored := environmentSettings(settingPrefix(c.Command.Name), flags, environment)
+	settings, ignoredVars := environmentSettings(settingPrefix(c.Command.Name), flags, environment)
 	err = applySettings(c, settings)
 	if !c.IsSet("config") {
-		return ignored, err
+		return ignoredVars, err
 	}
 	settings, fileErr := fileSettings(withoutFlags(flags, "config"), c.String("config"))
-	return ignored, errors.Join(err, fileErr, applySettings(c, settings))
+	return ignoredVars, errors.Join(err, fileErr, applySettings(c, settings))
 }
 
 func withoutFlags(flags []cli.Flag, names ...string) []cli.Flag {
@@ -81,7 +85,9 @@ func unknownSetting(flags []cli.Flag, origin, name string, spell func(string) st
 	return usage.Errorf("%s is not a setting", origin)
 }
 
-func environmentSettings(prefix string, flags []cli.Flag, environment []string) (settings []nodeSetting, ignored []error) {
+// environmentSettings returns the settings in the variables that begin with prefix, and an error
+// for each such variable that names no flag.
+func environmentSettings(prefix string, flags []cli.Flag, environment []string) (settings []setting, ignoredVars []error) {
 	settingVariable := func(flag string) string { return prefix + strings.ToUpper(strings.ReplaceAll(flag, "-", "_")) }
 	for _, entry := range environment {
 		variable, value, _ := strings.Cut(entry, "=")
@@ -92,34 +98,35 @@ func environmentSettings(prefix string, flags []cli.Flag, environment []string) 
 		name = strings.ToLower(strings.ReplaceAll(name, "_", "-"))
 		if f := findFlag(flags, name); f != nil {
 			// Values that come from files often keep their line end.
-			settings = append(settings, nodeSetting{f, []string{strings.TrimRight(value, "\r\n")}, variable})
+			value = strings.TrimRight(value, "\r\n")
+			settings = append(settings, setting{flag: f, values: []string{value}, origin: variable})
 		} else if !serviceVariable().MatchString(variable) {
-			ignored = append(ignored, unknownSetting(flags, variable, name, settingVariable))
+			ignoredVars = append(ignoredVars, unknownSetting(flags, variable, name, settingVariable))
 		}
 	}
-	return settings, ignored
+	return settings, ignoredVars
 }
 
 // fileSettings returns the valid settings of a file, and an error for all others.
-func fileSettings(flags []cli.Flag, path string) ([]nodeSetting, error) {
+func fileSettings(flags []cli.Flag, path string) ([]setting, error) {
 	table, err := readSettingsFile(path)
 	if syntax, ok := errors.AsType[toml.ParseError](err); ok {
 		return nil, usage.Errorf(`%s:%d: %s (a setting has the form name = "value")`, path, syntax.Position.Line, syntax.Message)
 	} else if err != nil {
 		return nil, usage.Errorf("--config: %v", err)
 	}
-	var settings []nodeSetting
+	var settings []setting
 	var errs []error
 	for _, key := range slices.Sorted(maps.Keys(table)) {
-		s := nodeSetting{flag: findFlag(flags, key), origin: path + ": " + key}
-		if _, section := table[key].(map[string]any); section {
-			errs = append(errs, usage.Errorf(`%s is a table, but settings have the form name = "value" or name = ["a", "b"]`, s.origin))
-		} else if s.flag == nil {
-			errs = append(errs, unknownSetting(flags, s.origin, key, strings.ToLower))
-		} else if s.values, err = flagValues(s.flag, table[key]); err != nil {
-			errs = append(errs, usage.Errorf("%s %v", s.origin, err))
+		setting := setting{flag: findFlag(flags, key), origin: path + ": " + key}
+		if _, isTable := table[key].(map[string]any); isTable {
+			errs = append(errs, usage.Errorf(`%s is a table, but settings have the form name = "value" or name = ["a", "b"]`, setting.origin))
+		} else if setting.flag == nil {
+			errs = append(errs, unknownSetting(flags, setting.origin, key, strings.ToLower))
+		} else if setting.values, err = flagValues(setting.flag, table[key]); err != nil {
+			errs = append(errs, usage.Errorf("%s %v", setting.origin, err))
 		} else {
-			settings = append(settings, s)
+			settings = append(settings, setting)
 		}
 	}
 	return settings, errors.Join(errs...)
@@ -150,7 +157,7 @@ func flagValues(f cli.Flag, value any) (texts []string, err error) {
 	case *cli.GenericFlag, *cli.StringSliceFlag: // these can be repeated
 		return texts, nil
 	}
-	if isList && f.Names()[0] != "join" {
+	if isList && f.Names()[0] != "join" { // --join takes a list with commas
 		return nil, errors.New("needs one value, not a list")
 	}
 	return []string{strings.Join(texts, ",")}, nil
@@ -184,8 +191,8 @@ func expectedValue(f cli.Flag) string {
 }
 
 // applySettings sets the flags of one source that no stronger source has set.
-func applySettings(c *cli.Context, settings []nodeSetting) error {
-	settings = slices.DeleteFunc(settings, func(s nodeSetting) bool {
+func applySettings(c *cli.Context, settings []setting) error {
+	settings = slices.DeleteFunc(settings, func(s setting) bool {
 		name := s.flag.Names()[0]
 		return c.IsSet(name) || slices.ContainsFunc(alternativeFlags[name], c.IsSet)
 	})
@@ -196,14 +203,16 @@ func applySettings(c *cli.Context, settings []nodeSetting) error {
 	return errors.Join(errs...)
 }
 
-func (s nodeSetting) apply(c *cli.Context) error {
+// apply sets the flag. applySettings has dropped the flags of stronger sources, so a flag that is
+// already set occurs twice in this source, for example under an alias.
+func (s setting) apply(c *cli.Context) error {
 	name := s.flag.Names()[0]
 	if c.IsSet(name) {
 		return usage.Errorf("%s sets --%s a second time", s.origin, name)
 	}
 	for _, value := range s.values {
 		if err := c.Set(name, value); err != nil {
-			if _, explains := s.flag.(*cli.GenericFlag); explains {
+			if _, hasOwnMessage := s.flag.(*cli.GenericFlag); hasOwnMessage {
 				return usage.Errorf("%s %v", s.origin, err)
 			}
 			return usage.Errorf("%s needs %s, not %q", s.origin, expectedValue(s.flag), value)

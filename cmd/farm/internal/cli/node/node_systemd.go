@@ -16,7 +16,8 @@ const (
 	extendBy    = time.Minute
 )
 
-// serviceNotifier reports the state of a node to systemd. Without NOTIFY_SOCKET it does nothing.
+// serviceNotifier reports the state of a node or worker to systemd. Without NOTIFY_SOCKET it does
+// nothing.
 type serviceNotifier struct {
 	log           *slog.Logger
 	stopExtending func()
@@ -27,7 +28,10 @@ type serviceNotifier struct {
 func notifyLoading(log *slog.Logger, ticks <-chan time.Time) *serviceNotifier {
 	ctx, cancel := context.WithCancel(context.Background())
 	var extending sync.WaitGroup
-	s := &serviceNotifier{log, func() { cancel(); extending.Wait() }}
+	s := &serviceNotifier{log: log, stopExtending: func() {
+		cancel()
+		extending.Wait()
+	}}
 	extending.Go(func() {
 		for {
 			s.send(fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d\nSTATUS=loading its data", extendBy.Microseconds()))
@@ -57,7 +61,7 @@ func (s *serviceNotifier) stopping() {
 }
 
 func (s *serviceNotifier) send(state string) {
-	if _, err := daemon.SdNotify(false, state); err != nil {
+	if _, err := daemon.SdNotify(false /* unsetEnvironment */, state); err != nil {
 		s.log.Warn("cannot notify systemd", "error", err)
 	}
 }

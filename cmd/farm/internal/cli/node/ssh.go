@@ -22,34 +22,43 @@ import (
 	"farm/internal/work/kinds"
 )
 
+// With --ssh or --slurm, "farm worker" runs no worker itself. It is the client of a farm, starts a
+// fleet of workers on other machines, and passes its own settings on to them. ssh_host.go has the
+// side of those machines.
+
 // sshOptions are the settings of "farm worker --ssh" and "farm worker --slurm", and of the workers
 // that they start.
 type sshOptions struct {
-	hosts []string
-	slurm cmdline.Slurm
-	texts map[string][]string // by flag: the values as typed, which a cli.GenericFlag does not keep
+	hosts       []string
+	slurm       cmdline.Slurm
+	typedValues map[string][]string // by flag: the values as typed, which a cli.GenericFlag does not keep
 	// tunnel is nil unless --ssh or --slurm has started this process.
 	tunnel *tunnel.Worker
 }
 
 // withSSHFlags adds the flags for ssh to the other flags of a worker, and wraps each
-// cli.GenericFlag so that it records its values in o.texts.
+// cli.GenericFlag so that it records its values in o.typedValues.
 func (o *sshOptions) withSSHFlags(flags []cli.Flag) []cli.Flag {
-	o.texts = map[string][]string{}
+	o.typedValues = map[string][]string{}
 	for _, f := range flags {
 		if generic, ok := f.(*cli.GenericFlag); ok {
 			value := generic.Value
 			generic.Value = cmdline.Setter(func(text string) error {
-				o.texts[generic.Name] = append(o.texts[generic.Name], text)
+				o.typedValues[generic.Name] = append(o.typedValues[generic.Name], text)
 				return value.Set(text)
 			})
 		}
 	}
+	sshFlags := []cli.Flag{
+		cmdline.SSHFlag("run a worker on each of `HOSTS` instead of this machine, such as lab1,me@gpu7", &o.hosts),
+		// The client passes the hidden flags to the processes that it starts on a host.
+		&cli.BoolFlag{Name: tunnel.AttachFlag, Hidden: true},
+		&cli.BoolFlag{Name: tunnel.WorkerFlag, Hidden: true},
+		&cli.GenericFlag{Name: remote.ConfigFlag, Hidden: true, Value: cmdline.Setter(useClientConfig)},
+	}
+	slurmFlags := o.slurm.Flags("while work waits, run workers in allocations of Slurm with `OPTIONS`, such as '-p short -c 16 -t 2:00:00'")
 	afterJoin := slices.Index(flags, findFlag(flags, "join")) + 1
-	flags = slices.Insert(flags, afterJoin, o.slurm.Flags("while work waits, run workers in allocations of Slurm with `OPTIONS`, such as '-p short -c 16 -t 2:00:00'")...)
-	return slices.Insert(flags, afterJoin, cmdline.SSHFlag("run a worker on each of `HOSTS` instead of this machine, such as lab1,me@gpu7", &o.hosts),
-		cli.Flag(&cli.BoolFlag{Name: tunnel.AttachFlag, Hidden: true}), cli.Flag(&cli.BoolFlag{Name: tunnel.WorkerFlag, Hidden: true}),
-		cli.Flag(&cli.GenericFlag{Name: remote.ConfigFlag, Hidden: true, Value: cmdline.Setter(useClientConfig)}))
+	return slices.Insert(flags, afterJoin, slices.Concat(sshFlags, slurmFlags)...)
 }
 
 // useClientConfig lets this process use the client's configuration folder, if this host has that
@@ -66,7 +75,7 @@ func useClientConfig(dir string) error {
 func (o *sshOptions) passedFlags(c *cli.Context) (args []string) {
 	for _, f := range withoutFlags(c.Command.Flags, "config", "join", "ssh", "slurm", "allocations", "log-format", tunnel.AttachFlag, tunnel.WorkerFlag) {
 		name := f.Names()[0]
-		texts := o.texts[name]
+		texts := o.typedValues[name]
 		if texts == nil && c.IsSet(name) {
 			texts = []string{fmt.Sprint(c.Value(name))}
 		}
@@ -90,27 +99,28 @@ func checkFleet(c *cli.Context, flag string) error {
 	return nil
 }
 
-// runOnHosts is "farm worker" with --ssh or --slurm. ignored has the unknown environment variables.
-func (a *actions) runOnHosts(c *cli.Context, o *workerOptions, ignored []error) (err error) {
-	if err := checkFleet(c, o.slurm.FleetFlag()); err != nil {
+// runOnHosts is "farm worker" with --ssh or --slurm. ignoredVars has the unknown environment
+// variables.
+func (a *actions) runOnHosts(c *cli.Context, opts *workerOptions, ignoredVars []error) (err error) {
+	if err := checkFleet(c, opts.slurm.FleetFlag()); err != nil {
 		return err
 	}
-	if o.log, err = o.logger("worker", a.io); err != nil {
+	if opts.log, err = opts.logger("worker", a.io); err != nil {
 		return err
 	}
-	logStart(c.Context, "command", o.log, nil, ignored)
-	return o.logFailure(o.log, "this command ends", a.keepHosts(c, o))
+	logStart(c.Context, "command", opts.log, nil, ignoredVars)
+	return opts.logFailure(opts.log, "this command ends", a.runFleet(c, opts))
 }
 
 // slurmIdleExit is the default of --idle-exit with --slurm. It leaves the user of a notebook some
 // time to think.
 const slurmIdleExit = 5 * time.Minute
 
-// addSlurm lets a fleet use allocations.
+// addSlurm adds the settings of --slurm to the configuration of a fleet.
 func (o *workerOptions) addSlurm(c *cli.Context, cfg *remote.Config) {
 	labels := o.slurm.Labels()
 	for name, value := range labels {
-		if _, has := o.labels[name]; !has {
+		if _, ok := o.labels[name]; !ok {
 			cfg.Flags = append(cfg.Flags, "--label="+name+"="+value)
 		}
 	}
@@ -126,8 +136,8 @@ func (o *workerOptions) addSlurm(c *cli.Context, cfg *remote.Config) {
 // printsMessages reports whether a person watches the command, and has not asked for a log. The
 // notices about the hosts are then plain messages, as in "farm run --ssh". A file or a pipe gets
 // the log, because a script may read it.
-func printsMessages(c *cli.Context, s *console.Streams) bool {
-	return s.ErrTerm && !c.IsSet("log-format")
+func printsMessages(c *cli.Context, streams *console.Streams) bool {
+	return streams.ErrTerm && !c.IsSet("log-format")
 }
 
 // useMessages lets a fleet print plain messages. Its workers then report only warnings, unless the
@@ -143,46 +153,47 @@ func (o *workerOptions) useMessages(c *cli.Context, cfg *remote.Config) {
 	}
 }
 
-// keepHosts runs the workers until all have ended. The first signal lets them drain, and Ctrl-C
+// runFleet runs the workers until all have ended. The first signal lets them drain, and Ctrl-C
 // then ends them.
-func (a *actions) keepHosts(c *cli.Context, o *workerOptions) error {
+func (a *actions) runFleet(c *cli.Context, opts *workerOptions) error {
 	conn, err := connect.New(a.io).ConnectRunning(c.Context, cmp.Or(c.String("join"), os.Getenv(cmdline.AddrEnv)))
 	if err != nil {
-		return fmt.Errorf("worker: %s needs a running farm, such as that of \"farm dev\": %w", o.slurm.FleetFlag(), err)
+		return fmt.Errorf("worker: %s needs a running farm, such as that of \"farm dev\": %w", opts.slurm.FleetFlag(), err)
 	}
 	defer conn.Close()
-	conn.LetFarmStop()
+	conn.LetFarmStop() // a temporary local farm must not wait for this command
 	out := &lineQueue{to: a.io.Out}
 	defer out.flush()
-	cfg := remote.Config{Hosts: o.hosts, Flags: o.passedFlags(c), NeedsSandbox: c.IsSet("hide"),
-		Notify: func(n remote.Notice) { o.log.Log(c.Context, n.Level, n.String()) },
+	cfg := remote.Config{Hosts: opts.hosts, Flags: opts.passedFlags(c), NeedsSandbox: c.IsSet("hide"),
+		Notify: func(n remote.Notice) { opts.log.Log(c.Context, n.Level, n.String()) },
 		Ready:  func(host, line string) { fmt.Fprintf(out, "%s host=%s\n", present.Visible(line), host) }}
-	if o.slurm.Used {
-		o.addSlurm(c, &cfg)
+	if opts.slurm.Used {
+		opts.addSlurm(c, &cfg)
 	}
 	if printsMessages(c, a.io) {
-		o.useMessages(c, &cfg)
+		opts.useMessages(c, &cfg)
 	}
 	fleet, err := remote.Start(c.Context, conn.Client, cfg)
 	if err != nil {
 		return err
 	}
 	defer fleet.Close()
-	hurry, end := context.WithCancel(context.Background())
-	defer end()
-	stopping, stop := context.WithCancel(c.Context)
-	defer stop()
-	defer a.io.OnSignal(func(s os.Signal) bool {
-		if stopping.Err() != nil && s == os.Interrupt {
-			end()
+	abortCtx, abort := context.WithCancel(context.Background())
+	defer abort()
+	drainCtx, startDrain := context.WithCancel(c.Context)
+	defer startDrain()
+	releaseSignals := a.io.OnSignal(func(s os.Signal) bool {
+		if drainCtx.Err() != nil && s == os.Interrupt {
+			abort()
 		}
-		stop()
+		startDrain()
 		return true
-	})()
+	})
+	defer releaseSignals()
 	select {
 	case <-fleet.Ended():
 		return fleet.Err()
-	case <-stopping.Done():
+	case <-drainCtx.Done():
 	}
 	fleet.Drain()
 	if printsMessages(c, a.io) { // in a log, each worker reports its own drain
@@ -190,8 +201,8 @@ func (a *actions) keepHosts(c *cli.Context, o *workerOptions) error {
 	}
 	select {
 	case <-fleet.Ended():
-	case <-hurry.Done():
-	case <-time.After(o.drainTimeout + endReserve): // a host may not be connected
+	case <-abortCtx.Done():
+	case <-time.After(opts.drainTimeout + endReserve): // a host may not be connected
 	}
 	return nil
 }

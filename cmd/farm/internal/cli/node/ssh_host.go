@@ -16,45 +16,49 @@ import (
 	"farm/internal/worker"
 )
 
+// This file is the side of --ssh and --slurm that runs on a host. The user's command, the client,
+// starts a worker there, which reaches the farm through a tunnel to that client.
+
 // defaultAbsence is the time for which a worker of --ssh waits for its client, unless it has a
 // --patience.
 const defaultAbsence = 5 * time.Minute
 
 // runWorkerRole runs "farm worker" as the user's command, or as one of the two programs that --ssh
 // starts on a host.
-func (a *actions) runWorkerRole(c *cli.Context, o *workerOptions) error {
-	if c.Bool(tunnel.AttachFlag) {
+func (a *actions) runWorkerRole(c *cli.Context, opts *workerOptions) error {
+	if c.Bool(tunnel.AttachFlag) { // connects the ssh session to the worker of this host
 		return tunnel.Attach(os.Stdin, os.Stdout, os.Stderr)
 	}
-	unprepared := prepareProcess(c.Context)
+	processErrs := prepareProcess(c.Context)
 	if c.Bool(tunnel.WorkerFlag) {
-		return a.runBehindTunnel(c, o, unprepared)
+		return a.runBehindTunnel(c, opts, processErrs)
 	}
-	return a.checkOrRunWorker(c, o, unprepared)
+	return a.checkOrRunWorker(c, opts, processErrs)
 }
 
 // runBehindTunnel runs a worker that gets its token and its orders from the client, and sends it
 // all output.
-func (a *actions) runBehindTunnel(c *cli.Context, o *workerOptions, unprepared []error) (err error) {
-	if o.tunnel, err = tunnel.Inherit(); err != nil {
+func (a *actions) runBehindTunnel(c *cli.Context, opts *workerOptions, processErrs []error) (err error) {
+	if opts.tunnel, err = tunnel.Inherit(); err != nil {
 		return usage.Errorf("%v", err)
 	}
-	if o.tunnel.Token != "" {
-		if err := c.Set("token", o.tunnel.Token); err != nil {
+	if opts.tunnel.Token != "" {
+		if err := c.Set("token", opts.tunnel.Token); err != nil {
 			return err
 		}
 	}
-	a.io.Out, a.io.Err = o.tunnel.Lines(tunnel.Output), concealingWriter{o.tunnel.Lines(tunnel.Logged)}
+	a.io.Out = opts.tunnel.Lines(tunnel.Output)
+	a.io.Err = concealingWriter{opts.tunnel.Lines(tunnel.Logged)}
 	ctx, stop := context.WithCancelCause(c.Context)
 	defer stop(nil)
-	context.AfterFunc(o.tunnel.Draining, func() { stop(cmdline.ErrInterrupted) })
+	context.AfterFunc(opts.tunnel.Draining, func() { stop(cmdline.ErrInterrupted) })
 	c.Context = ctx
-	err = a.checkOrRunWorker(c, o, unprepared)
-	o.tunnel.Leave(lastEvent(err))
+	err = a.checkOrRunWorker(c, opts, processErrs)
+	opts.tunnel.Leave(lastEvent(err))
 	return err
 }
 
-// lastEvent describes the end of a worker.
+// lastEvent returns the event that tells the client how the worker has ended.
 func lastEvent(err error) tunnel.Event {
 	switch {
 	case err == nil:

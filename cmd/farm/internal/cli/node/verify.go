@@ -25,20 +25,20 @@ func (a *actions) verifyCommand() *cli.Command {
 }
 
 func (a *actions) verify(ctx context.Context, dir string, asJSON bool) error {
-	v, err := replica.Verify(ctx, dir)
+	report, err := replica.Verify(ctx, dir)
 	if err != nil {
 		return fmt.Errorf("%s: %w", dir, err)
 	}
 	if asJSON {
-		return a.io.PrintJSON(view.VerifyJSON(*v))
+		return a.io.PrintJSON(view.VerifyJSON(*report))
 	}
-	how := "its log does not begin at the first entry, so it cannot be replayed"
-	if v.Replayed {
-		how = "a replay of its log gives the same state"
+	replayNote := "its log does not begin at the first entry, so it cannot be replayed"
+	if report.Replayed {
+		replayNote = "a replay of its log gives the same state"
 	}
-	fmt.Fprintf(a.io.Out, "sound: state %.12s after entry %d, log entries %d to %d; %s\n", v.Hash, v.Applied, v.First, v.Last, how)
-	if v.LackingChunks > 0 {
-		fmt.Fprintf(a.io.Out, "the node lacks %d chunks, which it fetches from the other nodes when it runs\n", v.LackingChunks)
+	fmt.Fprintf(a.io.Out, "sound: state %.12s after entry %d, log entries %d to %d; %s\n", report.Hash, report.Applied, report.First, report.Last, replayNote)
+	if report.LackingChunks > 0 {
+		fmt.Fprintf(a.io.Out, "the node lacks %d chunks, which it fetches from the other nodes when it runs\n", report.LackingChunks)
 	}
 	return nil
 }

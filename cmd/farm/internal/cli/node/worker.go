@@ -37,6 +37,7 @@ const (
 	maxWorkerPatience = 24 * time.Hour
 )
 
+// workerOptions are the settings of "farm worker".
 type workerOptions struct {
 	logOptions
 	lifeOptions
@@ -59,8 +60,8 @@ type workerOptions struct {
 }
 
 func (a *actions) workerCommand(verbs []*cli.Command) *cli.Command {
-	var o workerOptions
-	drainTimeout := cmdline.DurationFlag("drain-timeout", "after SIGTERM, give running attempts and the stores of loops this `TIME`", &o.drainTimeout)
+	var opts workerOptions
+	drainTimeout := cmdline.DurationFlag("drain-timeout", "after SIGTERM, give running attempts and the stores of loops this `TIME`", &opts.drainTimeout)
 	drainTimeout.Value = worker.DefaultDrainTimeout
 	cmd := &cli.Command{
 		Name:        "worker",
@@ -83,12 +84,12 @@ func (a *actions) workerCommand(verbs []*cli.Command) *cli.Command {
 			&cli.StringFlag{Name: "join", Usage: "find the farm through `ADDRESSES` of its nodes, separated by commas"},
 			&cli.StringFlag{Name: "token", Usage: "join a secured farm with `TOKEN`; other users of this machine can read it in the list of processes"},
 			&cli.StringFlag{Name: "token-file", Usage: "read the token from `FILE`"},
-			&cli.IntFlag{Name: "slots", Usage: "run up to `N` attempts at a time (default: the number of CPUs)", Destination: &o.slots},
-			cmdline.DurationFlag("patience", "while this worker is silent, let the farm wait up to `TIME` for its long attempts (default: 5m)", &o.patience),
-			cmdline.LabelFlag("give the worker the label `KEY=VALUE`, which tasks can require; may be repeated", &o.labels),
-			&cli.StringFlag{Name: "name", Usage: "call the worker `NAME` (default: the name of the host with a random part)", Destination: &o.name},
+			&cli.IntFlag{Name: "slots", Usage: "run up to `N` attempts at a time (default: the number of CPUs)", Destination: &opts.slots},
+			cmdline.DurationFlag("patience", "while this worker is silent, let the farm wait up to `TIME` for its long attempts (default: 5m)", &opts.patience),
+			cmdline.LabelFlag("give the worker the label `KEY=VALUE`, which tasks can require; may be repeated", &opts.labels),
+			&cli.StringFlag{Name: "name", Usage: "call the worker `NAME` (default: the name of the host with a random part)", Destination: &opts.name},
 			drainTimeout,
-		}, cmdline.OfferFlags(&o.offer), allowFlags(&o.allow), o.lifeFlags(), o.logFlags()),
+		}, cmdline.OfferFlags(&opts.offer), allowFlags(&opts.allow), opts.lifeFlags(), opts.logFlags()),
 		Action: func(c *cli.Context) error {
 			a.io.Err = concealingWriter{a.io.Err}
 			if c.NArg() > 0 && !c.IsSet("join") {
@@ -97,55 +98,56 @@ func (a *actions) workerCommand(verbs []*cli.Command) *cli.Command {
 			if _, err := cmdline.WantArgs(c, 0, 0); err != nil {
 				return err
 			}
-			return a.runWorkerRole(c, &o)
+			return a.runWorkerRole(c, &opts)
 		},
 	}
-	cmd.Flags = o.withSSHFlags(cmd.Flags)
+	cmd.Flags = opts.withSSHFlags(cmd.Flags)
 	return cmd
 }
 
 // checkOrRunWorker loads the settings, and then checks them, runs a worker, or starts workers on
-// other machines. unprepared has the settings of the process that the system has refused.
-func (a *actions) checkOrRunWorker(c *cli.Context, o *workerOptions, unprepared []error) error {
-	defer o.endLog(a.io)
-	ignored, err := loadSettings(c, os.Environ())
-	if err == nil && o.tunnel == nil {
-		err = o.slurm.Check("worker", o.hosts)
-	}
-	hasFleet := len(o.hosts) > 0 || o.slurm.Used
-	if err == nil && hasFleet && o.tunnel == nil {
-		return a.runOnHosts(c, o, ignored)
+// other machines. processErrs has the settings of the process that the system has refused.
+func (a *actions) checkOrRunWorker(c *cli.Context, opts *workerOptions, processErrs []error) error {
+	defer opts.endLog(a.io)
+	ignoredVars, err := loadSettings(c, os.Environ())
+	// A worker behind a tunnel belongs to a fleet, and never starts one itself.
+	if err == nil && opts.tunnel == nil {
+		err = opts.slurm.Check("worker", opts.hosts)
+		if hasFleet := len(opts.hosts) > 0 || opts.slurm.Used; err == nil && hasFleet {
+			return a.runOnHosts(c, opts, ignoredVars)
+		}
 	}
 	if err == nil {
-		err = o.validate(c, a.io)
+		err = opts.validate(c, a.io)
 	}
-	if err != nil || c.Bool("check") && len(ignored) > 0 {
-		return a.reportMistakes(errors.Join(append(ignored, err)...))
+	if err != nil || (c.Bool("check") && len(ignoredVars) > 0) {
+		return a.reportSettingErrors(errors.Join(append(ignoredVars, err)...))
 	}
 	if c.Bool("check") {
-		a.io.Message("this process may use %v", o.machine)
-		fmt.Fprintf(a.io.Out, "ok join=%s %s\n", strings.Join(o.join, ","), describeOffer(o.slots, o.offer))
+		a.io.Message("this process may use %v", opts.machine)
+		fmt.Fprintf(a.io.Out, "ok join=%s %s\n", strings.Join(opts.join, ","), describeOffer(opts.slots, opts.offer))
 		return nil
 	}
-	logStart(c.Context, "worker", o.log, unprepared, ignored)
-	logOffer(o.log, "worker", o.machine, o.offer)
-	return o.logFailure(o.log, "this worker ends", a.runWorker(c.Context, o))
+	logStart(c.Context, "worker", opts.log, processErrs, ignoredVars)
+	logOffer(opts.log, "worker", opts.machine, opts.offer)
+	return opts.logFailure(opts.log, "this worker ends", a.runWorker(c.Context, opts))
 }
 
 // validate completes the options from the flags, and returns the mistakes in them.
-func (o *workerOptions) validate(c *cli.Context, s *console.Streams) error {
+func (o *workerOptions) validate(c *cli.Context, streams *console.Streams) error {
 	var tokenErr, joinErr, logErr, limitErr, allowErr error
 	hideToken(c, &o.allow, "token-file")
 	o.token, tokenErr = cmdline.TokenFromFlags(c, "token-file")
 	joinErr = o.findFarm(c)
-	o.log, logErr = o.logger("worker", s)
-	o.name, o.machine = cmp.Or(o.name, uniqueName()), offer.Detect()
+	o.log, logErr = o.logger("worker", streams)
+	o.name = cmp.Or(o.name, uniqueName())
+	o.machine = offer.Detect()
 	if o.tunnel.InAllocation() {
 		o.offer = o.offer.WithAllocatedGPUs(os.LookupEnv)
 	}
 	offerErr := o.offer.Check()
 	o.limitsMemory = o.offer.Memory > 0
-	o.offer, o.slots = o.machine.Complete(o.offer, o.slots, offer.WorkerReserve)
+	o.offer, o.slots = o.machine.Complete(o.offer, o.slots, offer.WorkerReserve) // fills in the defaults
 	switch {
 	case offerErr != nil:
 		limitErr = usage.Errorf("%v", offerErr)
@@ -158,7 +160,8 @@ func (o *workerOptions) validate(c *cli.Context, s *console.Streams) error {
 	case o.drainTimeout <= 0:
 		limitErr = usage.Errorf("--drain-timeout must be more than 0, not %v", o.drainTimeout)
 	}
-	if err := o.allow.Check(o.token != nil || tokenErr != nil); err != nil {
+	isSecured := o.token != nil || tokenErr != nil // a wrong token also indicates a secured farm
+	if err := o.allow.Check(isSecured); err != nil {
 		allowErr = usage.Errorf("%v", err)
 	}
 	return errors.Join(tokenErr, joinErr, logErr, limitErr, allowErr, checkHidden(c), o.validateLife(c), names.Name.Check("worker name", o.name))
@@ -171,38 +174,41 @@ func uniqueName() string {
 	if !names.Name.Valid(host) {
 		host = "worker"
 	}
-	return host[:min(len(host), 64)] + "-" + strings.ToLower(rand.Text()[:10])
+	const maxHostLen, randomLen = 64, 10
+	return host[:min(len(host), maxHostLen)] + "-" + strings.ToLower(rand.Text()[:randomLen])
 }
 
-func (a *actions) runWorker(ctx context.Context, o *workerOptions) error {
-	limitHeap(ctx, o.machine)
+// runWorker creates a worker with its connection to the leader, and runs it until it ends.
+func (a *actions) runWorker(ctx context.Context, opts *workerOptions) error {
+	limitHeap(ctx, opts.machine)
 	refuseLargeValues()
-	limit := openfiles.Current()
-	granted := limit.Grant(openfiles.Needs{Slots: o.slots, Processes: openfiles.ProcessesFor(o.slots), Sandboxed: len(o.allow.Kinds) > 0}, 0)
-	if granted.Slots < o.slots {
-		o.log.Warn("this worker has fewer slots, because it may open too few files: raise ulimit -n", "slots", granted.Slots, "wanted", o.slots, "open_files", int(limit))
+	fileLimit := openfiles.Current()
+	needs := openfiles.Needs{Slots: opts.slots, Processes: openfiles.ProcessesFor(opts.slots), Sandboxed: len(opts.allow.Kinds) > 0}
+	granted := fileLimit.Grant(needs, 0) // a worker has no files of a Raft log
+	if granted.Slots < opts.slots {
+		opts.log.Warn("this worker has fewer slots, because it may open too few files: raise ulimit -n", "slots", granted.Slots, "wanted", opts.slots, "open_files", int(fileLimit))
 	}
-	service := &serviceNotifier{log: o.log}
+	service := &serviceNotifier{log: opts.log}
 	out := &lineQueue{to: a.io.Out} // standard output can have the same stalled reader as the log
 	defer out.flush()
-	ready := sync.OnceFunc(func() { fmt.Fprintf(out, "ready name=%s %s\n", o.name, describeOffer(granted.Slots, o.offer)) })
-	link := uplink.New(uplink.Config{Worker: o.name, Join: o.join, Token: o.token, Level: api.NewestLevel, Log: o.log, Tunnel: o.dialer(),
+	printReady := sync.OnceFunc(func() { fmt.Fprintf(out, "ready name=%s %s\n", opts.name, describeOffer(granted.Slots, opts.offer)) })
+	link := uplink.New(uplink.Config{Worker: opts.name, Join: opts.join, Token: opts.token, Level: api.NewestLevel, Log: opts.log, Tunnel: opts.dialer(),
 		OnWelcome: func(leader string) {
-			o.log.Info("this worker is connected", "worker", o.name, "leader", leader, "version", a.version)
-			service.send("STATUS=worker " + o.name)
-			ready()
+			opts.log.Info("this worker is connected", "worker", opts.name, "leader", leader, "version", a.version)
+			service.send("STATUS=worker " + opts.name)
+			printReady()
 		}})
-	w, err := worker.New(worker.Setup{ID: o.name, Slots: granted.Slots, MaxChildren: granted.Processes, Has: kinds.LabelCapabilities(o.labels),
+	w, err := worker.New(worker.Setup{ID: opts.name, Slots: granted.Slots, MaxChildren: granted.Processes, Has: kinds.LabelCapabilities(opts.labels),
 		Dial: link.Dial, Parts: link, Fatal: func(err error) bool { return uplink.Refusal(err) != nil },
-		CPUs: o.offer.CPUs, Memory: o.offer.Memory, LimitsMemory: o.limitsMemory, Resources: o.offer.Units, Allow: o.allow,
-		Limits: worker.Limits{DrainTimeout: o.drainTimeout, Patience: o.patience}, Logger: o.log})
+		CPUs: opts.offer.CPUs, Memory: opts.offer.Memory, LimitsMemory: opts.limitsMemory, Resources: opts.offer.Units, Allow: opts.allow,
+		Limits: worker.Limits{DrainTimeout: opts.drainTimeout, Patience: opts.patience}, Logger: opts.log})
 	if err != nil {
 		return err
 	}
-	o.followTunnel(w)
-	tend, stop := context.WithCancel(context.WithoutCancel(ctx))
+	opts.followTunnel(w)
+	gcCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
-	go gcpace.Adjust(tend, gcpace.NodeGarbage)
+	go gcpace.Adjust(gcCtx, gcpace.NodeGarbage)
 	service.send(daemon.SdNotifyReady + "\nSTATUS=looking for the leader")
-	return o.serveUntilEnd(ctx, w, a.io, service)
+	return opts.serveUntilEnd(ctx, w, a.io, service)
 }

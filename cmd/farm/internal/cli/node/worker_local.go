@@ -15,8 +15,9 @@ import (
 	"farm/localfarm"
 )
 
-// findFarm sets the addresses of the worker's farm. Only a worker without any hint of another farm
-// joins the "farm dev" of its folder, so that an empty variable in a script stays an error.
+// findFarm sets the addresses of the worker's farm, from --join, from FARM_ADDR, or from the "farm
+// dev" of this folder. Only a worker without any hint of another farm joins that local farm, so
+// that an empty variable in a script stays an error.
 func (o *workerOptions) findFarm(c *cli.Context) (err error) {
 	if list := c.String("join"); list != "" {
 		o.join, err = connect.SplitAddrs(list)
@@ -33,7 +34,7 @@ func (o *workerOptions) findFarm(c *cli.Context) (err error) {
 	if hasSettings {
 		return usage.Errorf("worker: %s", advice)
 	}
-	dir, _ := datafolder.FindLocal()
+	dir, _ := datafolder.FindLocal() // Attach reports a missing farm
 	local, err := localfarm.Attach(c.Context, dir)
 	if errors.Is(err, localfarm.ErrNotRunning) {
 		return usage.Errorf(`worker: start "farm dev" in this folder, or %s`, advice)
@@ -42,10 +43,10 @@ func (o *workerOptions) findFarm(c *cli.Context) (err error) {
 		return usage.Errorf("worker: %v: %s", err, advice)
 	}
 	defer local.Release()
-	if local.Gated { // a temporary farm
+	if local.Gated { // only the temporary farm of a single command is gated
 		return usage.Errorf(`worker: the farm of this folder ends with the command that has started it: use "farm dev", or %s`, advice)
 	}
-	if own, _ := os.Hostname(); local.Host != "" && local.Host != own {
+	if hostname, _ := os.Hostname(); local.Host != "" && local.Host != hostname {
 		return usage.Errorf(`worker: the farm of this folder runs on the machine %s: use "farm worker --ssh" there`, local.Host)
 	}
 	o.join = local.Addrs

@@ -26,13 +26,15 @@ func (a *actions) installCommand() *cli.Command {
 		Flags: cmdline.AddrFlags(
 			&cli.StringFlag{Name: "name", Value: "farm", Usage: "call the kernel `NAME`, for example to have one for each farm"},
 			&cli.StringFlag{Name: "prefix", Usage: "install into the Python environment in `FOLDER`, such as $CONDA_PREFIX (default: for this user)"},
-			prefixFlag()),
+			nsPrefixFlag()),
 		Action: cmdline.Action(0, 0, func(c *cli.Context, _ []string) error {
 			return a.runInstall(c.String("name"), c.String("prefix"), c.String("addr"), c.String("ns-prefix"))
 		}),
 	}
 }
 
+// runInstall writes the file with which Jupyter starts this program as a kernel. environment is the
+// folder of a Python environment, or "" for the user's own kernels.
 func (a *actions) runInstall(name, environment, addr, nsPrefix string) error {
 	if err := names.Name.Check("name of the kernel", name); err != nil {
 		return usage.Errorf("%v", err)
@@ -78,13 +80,13 @@ func commandPath() (string, error) {
 }
 
 func isSameFile(a, b string) bool {
-	x, errA := os.Stat(a)
-	y, errB := os.Stat(b)
-	return errA == nil && errB == nil && os.SameFile(x, y)
+	infoA, errA := os.Stat(a)
+	infoB, errB := os.Stat(b)
+	return errA == nil && errB == nil && os.SameFile(infoA, infoB)
 }
 
-// isFromGoRun reports whether an executable is in a temporary folder or in the cache of the go
-// command.
+// isFromGoRun reports whether an executable is in a temporary folder of the go command
+// (go-build123/b001/exe), or in its cache (go-build/3f/3f9a-d).
 func isFromGoRun(path string) bool {
 	return regexp.MustCompile(`/go-build\d*/(b\d+/exe|[0-9a-f]{2}/[0-9a-f]+-d)/`).MatchString(path)
 }

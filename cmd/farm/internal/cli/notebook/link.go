@@ -14,16 +14,16 @@ import (
 	"farm/tasks"
 )
 
-// link implements jupyter.Link. It connects at the first use, so that a kernel starts at
-// once and a farm that does not answer is the error of a cell.
+// link implements jupyter.Link, the connection of a kernel to its farm. It connects at the first
+// use, so that a kernel starts at once, and a farm that does not answer only fails a cell.
 type link struct {
-	farm *connect.Connector
-	addr string
-	home string // the folder of the local farm that has the notebook's values, or ""
+	farm        *connect.Connector
+	addr        string
+	homeFarmDir string // the folder of the local farm that has the notebook's values, or ""
 
-	mu    sync.Mutex
-	conns []*connect.Connection // the last is for new cells; a running cell can still use an earlier one
-	local string                // the folder of the farm if that is a local one
+	mu       sync.Mutex
+	conns    []*connect.Connection // the last is for new cells; a running cell can still use an earlier one
+	localDir string                // the folder of the farm if that is a local one
 	// A connection that has started a local farm waits in Close for the other users of that farm,
 	// until this context ends. link.Close cancels it first, because Jupyter would kill a kernel
 	// that waits.
@@ -34,10 +34,10 @@ type link struct {
 // findLocal returns the folder of the local farm that the kernel uses, or "" for another farm. A
 // notebook that was moved stays with the farm that has its values.
 func (l *link) findLocal() (string, error) {
-	if l.addr == "" && l.home != "" && datafolder.IsTrusted(l.home) {
-		return l.home, nil
+	if l.addr == "" && l.homeFarmDir != "" && datafolder.IsTrusted(l.homeFarmDir) {
+		return l.homeFarmDir, nil
 	}
-	if credential.OrLogin(l.addr) != "" {
+	if credential.OrLogin(l.addr) != "" { // --addr or a login names the farm
 		return "", nil
 	}
 	dir, _ := datafolder.FindLocal()
@@ -48,28 +48,29 @@ func (l *link) findLocal() (string, error) {
 func (l *link) LocalFolder() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.local
+	return l.localDir
 }
 
-// Get returns the client. It starts a local farm if that does not run.
+// Get returns the client. It starts a local farm if that does not run. Such a farm ends with the
+// process that has started it, such as the kernel of another notebook, so Get may have to start it
+// again.
 func (l *link) Get() (_ *tasks.Client, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.conns) == 0 {
-		if l.local, err = l.findLocal(); err != nil {
+		if l.localDir, err = l.findLocal(); err != nil {
 			return nil, err
 		}
-	} else if l.local == "" || l.isRunning() {
+	} else if l.localDir == "" || l.isRunning() {
 		return l.conns[len(l.conns)-1].Client, nil
 	}
 	if l.ctx == nil {
 		l.ctx, l.cancel = context.WithCancel(context.Background())
 	}
-	// A local farm ends with the process that has started it, such as the kernel of another
-	// notebook. It keeps its addresses if they are free, so a running cell finds it again.
+	// A restarted local farm keeps its addresses if they are free, so a running cell finds it.
 	var conn *connect.Connection
-	if l.local != "" {
-		conn, err = l.farm.ConnectLocal(l.ctx, l.local)
+	if l.localDir != "" {
+		conn, err = l.farm.ConnectLocal(l.ctx, l.localDir)
 	} else {
 		conn, err = l.farm.Connect(l.ctx, l.addr)
 	}
@@ -82,7 +83,7 @@ func (l *link) Get() (_ *tasks.Client, err error) {
 
 // isRunning reports whether a process runs the local farm.
 func (l *link) isRunning() bool {
-	attached, err := localfarm.Attach(l.ctx, l.local)
+	attached, err := localfarm.Attach(l.ctx, l.localDir)
 	if err == nil {
 		attached.Release()
 	}

@@ -20,7 +20,7 @@ type actions struct {
 
 // Commands returns the commands of this package.
 func Commands(streams *console.Streams, farm *connect.Connector) []*cli.Command {
-	a := &actions{streams, farm}
+	a := &actions{io: streams, farm: farm}
 	return []*cli.Command{{
 		Name: "jupyter", Usage: "run the cells of Jupyter notebooks on a farm", UsageText: "farm jupyter VERB",
 		Subcommands: []*cli.Command{a.installCommand(), a.kernelCommand()},
@@ -30,20 +30,20 @@ func Commands(streams *console.Streams, farm *connect.Connector) []*cli.Command 
 func (a *actions) kernelCommand() *cli.Command {
 	return &cli.Command{
 		Name: "kernel", Hidden: true, Usage: "run as a kernel; Jupyter calls this verb", UsageText: "farm jupyter kernel [flags] CONNECTION_FILE",
-		Flags: cmdline.AddrFlags(prefixFlag()),
+		Flags: cmdline.AddrFlags(nsPrefixFlag()),
 		// Some programs of Jupyter append their own arguments.
 		Action: cmdline.Action(1, -1, func(c *cli.Context, args []string) error {
 			return jupyter.Serve(c.Context, jupyter.Config{
 				ConnectionFile: args[0],
 				Prefix:         c.String("ns-prefix"),
 				Log:            a.io,
-				NewLink:        func(home string) jupyter.Link { return &link{farm: a.farm, addr: c.String("addr"), home: home} },
+				NewLink:        func(home string) jupyter.Link { return &link{farm: a.farm, addr: c.String("addr"), homeFarmDir: home} },
 			})
 		}),
 	}
 }
 
-func prefixFlag() cli.Flag {
+func nsPrefixFlag() cli.Flag {
 	return &cli.StringFlag{Name: "ns-prefix", Value: "notebook-", Usage: "begin the names of the notebooks' namespaces with `TEXT`, for a token that is limited to a pattern",
 		Action: func(_ *cli.Context, prefix string) error {
 			if err := names.Name.UpTo(jupyter.MaxPrefix).Check("prefix", prefix); err != nil {

@@ -20,13 +20,15 @@ func (a *actions) setArray(c *cli.Context, files *datafile.Reader, array *npy.Ar
 		return files.PreviewArray(array)
 	}
 	return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
-		v, err := conn.Select(ctx, selection)
+		group, err := conn.Select(ctx, selection)
 		if err != nil {
 			return err
 		}
-		// With the context of Gather, sets collects the skips and conflicts that --id causes.
+		// With --id, a namespace skips a repeated change, and refuses another value. sets collects
+		// these namespaces through the context of its method Gather.
 		sets := &warning.NamedSets{ID: c.String("id"), Variable: key}
-		return a.endViewSets(sets, v.WithID(sets.ID).SetArray(sets.Gather(ctx), key, array.Value))
+		err = group.WithID(sets.ID).SetArray(sets.Gather(ctx), key, array.Value)
+		return a.reportGroupSets(sets, err)
 	})
 }
 
@@ -39,14 +41,15 @@ func (a *actions) scatterArray(c *cli.Context, files *datafile.Reader, array *np
 		return files.PreviewArray(array)
 	}
 	return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
-		return a.runScatter(ctx, c, conn, selection, key, array.Shape[0], func(ctx context.Context, v *tasks.View) error {
-			return v.ScatterArray(ctx, key, array.Value)
+		rows := array.Shape[0]
+		return a.runScatter(ctx, c, conn, selection, key, rows, func(ctx context.Context, group *tasks.View) error {
+			return group.ScatterArray(ctx, key, array.Value)
 		})
 	})
 }
 
-// endViewSets reports the outcome of setting a variable in a group: the error of each namespace,
-// and then the namespaces in which --id has skipped or refused the change.
-func (a *actions) endViewSets(sets *warning.NamedSets, err error) error {
-	return a.endSets(sets, cmdline.ReportViewError(a.io, withoutRefused(err, sets)))
+// reportGroupSets reports the outcome of setting a variable in a group: the error of each
+// namespace, and then the namespaces in which --id has skipped or refused the change.
+func (a *actions) reportGroupSets(sets *warning.NamedSets, err error) error {
+	return a.reportSets(sets, cmdline.ReportViewError(a.io, withoutRefused(err, sets)))
 }

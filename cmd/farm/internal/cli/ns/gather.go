@@ -20,15 +20,17 @@ func (a *actions) gatherCommand() *cli.Command {
 			&cli.BoolFlag{Name: "stale", Usage: "allow old values: any node answers from its own copy"},
 			pagesFlag(), outFlag("element"), rawCSVFlag()),
 		Action: a.farm.Action(2, 2, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
+			selection, key := args[0], args[1]
 			if writesFile(c) {
-				return a.runOut(ctx, conn, c, args[0], func(v *tasks.View) *export.Request { return export.Gather(v, args[1]) })
+				return a.exportToFile(ctx, conn, c, selection, func(group *tasks.View) *export.Request { return export.Gather(group, key) })
 			}
-			o := gatherOptions{selection: args[0], key: args[1], lines: c.Bool("lines"), stale: c.Bool("stale"), pages: c.Bool("pages"), json: c.Bool("json")}
-			return a.runGather(ctx, conn, &o)
+			opts := gatherOptions{selection: selection, key: key, lines: c.Bool("lines"), stale: c.Bool("stale"), pages: c.Bool("pages"), json: c.Bool("json")}
+			return a.runGather(ctx, conn, &opts)
 		}),
 	}
 }
 
+// gatherOptions are the arguments and flags of "farm gather", which print_group.go carries out.
 type gatherOptions struct {
 	selection string // selection of namespaces, as for Client.Select
 	key       string

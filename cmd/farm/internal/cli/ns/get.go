@@ -24,18 +24,21 @@ func (a *actions) getCommand() *cli.Command {
 			&cli.BoolFlag{Name: "stale", Usage: "allow an old value: any node answers from its own copy"},
 			pagesFlag(), outFlag("namespace"), rawCSVFlag()),
 		Action: a.farm.Action(2, -1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
+			selection, keys := args[0], args[1:]
 			if writesFile(c) {
-				return a.runOut(ctx, conn, c, args[0], func(v *tasks.View) *export.Request { return export.Get(v, args[1:]...) })
+				return a.exportToFile(ctx, conn, c, selection, func(group *tasks.View) *export.Request { return export.Get(group, keys...) })
 			}
-			o := getOptions{selection: args[0], key: args[1], showType: c.Bool("type"), stale: c.Bool("stale"), pages: c.Bool("pages"), json: c.Bool("json")}
-			if len(args) > 2 {
-				return a.runGetSeveral(ctx, conn, &o, args[1:])
+			opts := getOptions{selection: selection, key: keys[0], showType: c.Bool("type"), stale: c.Bool("stale"), pages: c.Bool("pages"), json: c.Bool("json")}
+			if len(keys) > 1 {
+				return a.runGetSeveral(ctx, conn, &opts, keys)
 			}
-			return a.runGet(ctx, conn, &o)
+			return a.runGet(ctx, conn, &opts)
 		}),
 	}
 }
 
+// getOptions are the arguments and flags of "farm get", which print_group.go and get_several.go
+// carry out.
 type getOptions struct {
 	selection string // selection of namespaces, as for Client.Select
 	key       string
@@ -48,8 +51,8 @@ type getOptions struct {
 // warnOfMessages warns if unfinished or failed messages can still change the variables. It must
 // come before the read: a message could end just after the read, and a later check would not see
 // it.
-func (a *actions) warnOfMessages(ctx context.Context, v *tasks.View) error {
-	warning, err := view.MessageWarning(ctx, v, "farm exec")
+func (a *actions) warnOfMessages(ctx context.Context, group *tasks.View) error {
+	warning, err := view.MessageWarning(ctx, group, "farm exec")
 	if warning != "" {
 		a.io.Message("%s", warning)
 	}

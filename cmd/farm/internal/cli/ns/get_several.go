@@ -16,27 +16,33 @@ import (
 
 // runGetSeveral prints several variables: one object for each namespace, or with --json one line
 // for each variable. As in a table, a namespace can lack a variable that another one has.
-func (a *actions) runGetSeveral(ctx context.Context, conn *connect.Connection, o *getOptions, keys []string) error {
-	if len(slices.Compact(slices.Sorted(slices.Values(keys)))) < len(keys) {
+func (a *actions) runGetSeveral(ctx context.Context, conn *connect.Connection, opts *getOptions, keys []string) error {
+	distinct := slices.Compact(slices.Sorted(slices.Values(keys)))
+	if len(distinct) < len(keys) {
 		return usage.Errorf("a variable occurs twice in %s", strings.Join(keys, ", "))
 	}
-	group, err := a.groupToRead(ctx, conn, o.selection, o.stale)
+	group, err := a.groupToRead(ctx, conn, opts.selection, opts.stale)
 	if err != nil {
 		return err
 	}
-	var p *severalPrinter
-	options := tasks.ScanOptions{Variables: keys, Pages: o.pages, Repeatable: !tasks.IsSelection(o.selection)}
-	err = group.Scan(ctx, options, func(s *tasks.Scan) error {
-		p = &severalPrinter{valuePrinter{a: a, conn: conn, options: o, scan: s}, keys, make([]bool, len(keys))}
-		return p.read(ctx)
+	var printer *severalPrinter
+	options := tasks.ScanOptions{Variables: keys, Pages: opts.pages, Repeatable: !tasks.IsSelection(opts.selection)}
+	// Scan can call the function again after a change of the leader, so each call begins anew.
+	err = group.Scan(ctx, options, func(scan *tasks.Scan) error {
+		printer = &severalPrinter{
+			valuePrinter: valuePrinter{actions: a, conn: conn, options: opts, scan: scan},
+			keys:         keys,
+			isFound:      make([]bool, len(keys)),
+		}
+		return printer.read(ctx)
 	})
 	if err != nil {
-		return fmt.Errorf("get %s in %s: %w", strings.Join(keys, ", "), o.selection, err)
+		return fmt.Errorf("get %s in %s: %w", strings.Join(keys, ", "), opts.selection, err)
 	}
-	if err := p.flush(); err != nil {
+	if err := printer.flush(); err != nil {
 		return err
 	}
-	return cmdline.ReportedFailures(len(p.scan.Names()), p.failed)
+	return cmdline.ReportedFailures(len(printer.scan.Names()), printer.failed)
 }
 
 // severalPrinter prints the lines of get for several variables.
@@ -46,7 +52,7 @@ type severalPrinter struct {
 	isFound []bool // for each key: some namespace has it
 }
 
-// read makes one pass over the scan.
+// read queues the lines of all namespaces. It fails if a variable is in none of them.
 func (p *severalPrinter) read(ctx context.Context) error {
 	rows := p.scan.Rows(ctx)
 	if p.needsOnlyTypes() {
@@ -76,19 +82,19 @@ func (p *severalPrinter) needsOnlyTypes() bool { return p.options.showType && !p
 func (p *severalPrinter) lines(ctx context.Context, row *tasks.Row) []valueLine {
 	var lines []valueLine
 	var failed []valueLine
-	for i, x := range row.Values {
-		if row.Exists && errors.Is(x.Err, tasks.ErrNotFound) { // the namespace lacks this variable
+	for i, value := range row.Values {
+		if row.Exists && errors.Is(value.Err, tasks.ErrNotFound) { // the namespace lacks this variable
 			continue
 		}
 		p.isFound[i] = p.isFound[i] || row.Exists
-		v, err := &tasks.Variable{Type: x.Type}, x.Err
+		variable, err := &tasks.Variable{Type: value.Type}, value.Err
 		if !p.needsOnlyTypes() {
-			v, err = row.Variable(ctx, i)
+			variable, err = row.Variable(ctx, i)
 		}
 		if err != nil {
-			failed = append(failed, p.line(ctx, row, nil, err))
+			failed = append(failed, p.newLine(ctx, row, nil, err))
 		}
-		lines = append(lines, valueLine{namespace: row.Namespace, key: p.keys[i], variable: v})
+		lines = append(lines, valueLine{namespace: row.Namespace, key: p.keys[i], variable: variable})
 	}
 	switch {
 	case len(failed) > 0:
@@ -99,22 +105,23 @@ func (p *severalPrinter) lines(ctx context.Context, row *tasks.Row) []valueLine 
 	return []valueLine{p.object(row.Namespace, lines)}
 }
 
-// object joins the variables of a namespace into one line, which has their first warning.
+// object joins the variables of a namespace into one line with a JSON object. The line keeps the
+// first of their warnings.
 func (p *severalPrinter) object(namespace string, variables []valueLine) valueLine {
 	line := valueLine{namespace: namespace, variable: &tasks.Variable{}}
 	text := []byte{'{'}
-	for i, x := range variables {
+	for i, field := range variables {
 		if i > 0 {
 			text = append(text, ',')
 		}
-		text = append(plainjson.AppendText(text, x.key), ':')
+		text = append(plainjson.AppendText(text, field.key), ':')
 		if p.options.showType {
-			text = plainjson.AppendText(text, x.variable.Type)
+			text = plainjson.AppendText(text, field.variable.Type)
 		} else {
-			text = append(text, x.variable.JSON...)
+			text = append(text, field.variable.JSON...)
 		}
 		if line.variable.Warning == "" {
-			line.key, line.variable.Warning = x.key, x.variable.Warning
+			line.key, line.variable.Warning = field.key, field.variable.Warning
 		}
 	}
 	line.text = string(append(text, '}'))

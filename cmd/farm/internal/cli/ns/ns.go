@@ -33,7 +33,7 @@ type actions struct {
 
 // Commands returns the commands of this package.
 func Commands(streams *console.Streams, farm *connect.Connector) []*cli.Command {
-	a := &actions{streams, farm}
+	a := &actions{io: streams, farm: farm}
 	return []*cli.Command{a.setCommand(), a.getCommand(), a.removeVariableCommand(), a.scatterCommand(), a.gatherCommand(), a.nsCommand()}
 }
 
@@ -45,7 +45,7 @@ func (a *actions) nsCommand() *cli.Command {
 				Name: "list", Aliases: []string{"ls"}, Usage: "list namespaces", UsageText: "farm ns list [flags] [GLOB]", Flags: cmdline.ClientFlags(),
 				Description: "GLOB selects namespaces by their names, for example 'c*'. It may also be a list (a,b) or a range ('c{0..3}').",
 				Action: a.farm.Action(0, 1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
-					return a.runNsLs(ctx, conn, strings.Join(args, ""), c.Bool("json"))
+					return a.runNsList(ctx, conn, strings.Join(args, ""), c.Bool("json")) // at most one argument
 				}),
 			},
 			{
@@ -61,23 +61,23 @@ func (a *actions) nsCommand() *cli.Command {
 	}
 }
 
-func (a *actions) runNsLs(ctx context.Context, conn *connect.Connection, pattern string, asJSON bool) error {
+func (a *actions) runNsList(ctx context.Context, conn *connect.Connection, pattern string, asJSON bool) error {
 	list, err := conn.Namespaces(ctx, pattern)
 	if err != nil {
 		return err
 	}
-	t := a.io.Table("NAME", "VERSION", "ITEMS", "BYTES", "QUEUE", "WORKER", "CHANGED", "ENGINE")
-	for _, n := range list {
+	table := a.io.Table("NAME", "VERSION", "ITEMS", "BYTES", "QUEUE", "WORKER", "CHANGED", "ENGINE")
+	for _, info := range list {
 		if asJSON {
-			if err := a.io.PrintJSON(view.Namespace(n)); err != nil {
+			if err := a.io.PrintJSON(view.Namespace(info)); err != nil {
 				return err
 			}
 			continue
 		}
-		t.Row(n.Name, n.Version, n.Items, n.Bytes, n.Queue, n.Worker, a.io.TimeText(n.Changed), namespace.EngineText(n.Engine))
+		table.Row(info.Name, info.Version, info.Items, info.Bytes, info.Queue, info.Worker, a.io.TimeText(info.Changed), namespace.EngineText(info.Engine))
 	}
 	if !asJSON && (len(list) > 0 || !a.io.OutTerm) {
-		t.Print()
+		table.Print()
 	}
 	return nil
 }
@@ -92,44 +92,44 @@ func (a *actions) runNsShow(ctx context.Context, conn *connect.Connection, selec
 	}
 	var deployments []*tasks.DeploymentInfo
 	if !asJSON {
-		deployments, _ = conn.Deployments(ctx) // they only add a line
+		deployments, _ = conn.Deployments(ctx) // after an error, one line is missing
 	}
 	return cmdline.ForEach(ctx, a.io, names, func(ctx context.Context, name string) (func() error, error) {
-		n, err := conn.Namespace(name).Show(ctx)
+		info, err := conn.Namespace(name).Show(ctx)
 		return func() error {
 			if asJSON {
-				return a.io.PrintJSON(view.Namespace(n))
+				return a.io.PrintJSON(view.Namespace(info))
 			}
 			fmt.Fprintf(a.io.Out, "%s:\n", name)
-			a.printNamespace(n, deploymentOf(deployments, name))
+			a.printNamespace(info, deploymentOf(deployments, name))
 			return nil
 		}, err
 	})
 }
 
 // printNamespace prints the content of a namespace. Its deployment can be nil.
-func (a *actions) printNamespace(n *tasks.NamespaceInfo, deployment *tasks.DeploymentInfo) {
+func (a *actions) printNamespace(info *tasks.NamespaceInfo, deployment *tasks.DeploymentInfo) {
 	engine := ""
-	if n.Engine != "" {
-		engine = ", engine " + namespace.EngineText(n.Engine)
+	if info.Engine != "" {
+		engine = ", engine " + namespace.EngineText(info.Engine)
 	}
-	a.io.Message("namespace %s, version %d, %d bytes, %d tasks queued%s", n.Name, n.Version, n.Bytes, n.Queue, engine)
+	a.io.Message("namespace %s, version %d, %d bytes, %d tasks queued%s", info.Name, info.Version, info.Bytes, info.Queue, engine)
 	if deployment != nil {
 		a.io.Message("its methods run version %d of the deployment %s", deployment.Version, deployment.Pattern)
 	}
-	for _, d := range n.Declarations {
+	for _, d := range info.Declarations {
 		fmt.Fprintln(a.io.Out, present.Visible(view.DeclarationText(d)))
 	}
-	if len(n.Declarations) > 0 && len(n.Variables) > 0 && a.io.OutTerm {
+	if len(info.Declarations) > 0 && len(info.Variables) > 0 && a.io.OutTerm {
 		fmt.Fprintln(a.io.Out)
 	}
-	view.PrintVariables(a.io, n.Variables)
+	view.PrintVariables(a.io, info.Variables)
 }
 
 // deploymentOf returns the deployment of a namespace, or nil.
 func deploymentOf(list []*tasks.DeploymentInfo, name string) *tasks.DeploymentInfo {
 	for _, d := range list {
-		if matches, _ := path.Match(d.Pattern, name); matches { // names have no special character
+		if matches, _ := path.Match(d.Pattern, name); matches { // path.Match fits, because names have no slash
 			return d
 		}
 	}
@@ -165,15 +165,15 @@ func (a *actions) nsForkCommand() *cli.Command {
 				return err
 			}
 			return a.forEachNamespace(ctx, conn, args[1], func(ctx context.Context, ns string) error {
-				return removeFirst(conn.Namespace(args[0]).Fork(ctx, ns), ns)
+				return withRemoveAdvice(conn.Namespace(args[0]).Fork(ctx, ns), ns)
 			})
 		}),
 	}
 }
 
-// removeFirst adds the command that removes the existing namespace name to a conflict
-// error.
-func removeFirst(err error, name string) error {
+// withRemoveAdvice adds to a conflict error how to remove the existing namespace. It returns other
+// errors unchanged.
+func withRemoveAdvice(err error, name string) error {
 	if errors.Is(err, tasks.ErrConflict) && !warning.IsRunningLoop(err) { // a loop refuses the removal too
 		return fmt.Errorf("%w (\"farm ns remove %s\" removes it)", err, name)
 	}

@@ -16,6 +16,10 @@ import (
 	"farm/tasks"
 )
 
+// This file has "farm ns show" for a single namespace, which also shows its activity: timers, calls
+// and failed messages. For an object, which is a namespace that a deployed program serves, it adds
+// the values of the fields.
+
 // Limits of the description of an object.
 const (
 	maxShownFields = 32
@@ -26,9 +30,9 @@ const (
 // showOne shows a single namespace with its activity.
 func (a *actions) showOne(ctx context.Context, conn *connect.Connection, name string, asJSON bool) error {
 	ns := conn.Namespace(name)
-	n, missing := ns.Show(ctx)
-	if missing != nil && !errors.Is(missing, tasks.ErrNotFound) {
-		return missing
+	info, showErr := ns.Show(ctx)
+	if showErr != nil && !errors.Is(showErr, tasks.ErrNotFound) {
+		return showErr
 	}
 	activity, err := ns.Activity(ctx)
 	if err != nil {
@@ -36,12 +40,12 @@ func (a *actions) showOne(ctx context.Context, conn *connect.Connection, name st
 	}
 	out := a.io.Out
 	switch {
-	case missing != nil:
+	case showErr != nil:
 		// The namespace does not exist, but its activity can explain that: its first call may have
 		// failed, or it has left timers.
 		out = a.io.Err
 	case asJSON:
-		object := view.Namespace(n)
+		object := view.Namespace(info)
 		object.Activity = view.Activity(activity)
 		return a.io.PrintJSON(object)
 	default:
@@ -49,15 +53,17 @@ func (a *actions) showOne(ctx context.Context, conn *connect.Connection, name st
 		if activity.Deployment != "" {
 			deployment = &tasks.DeploymentInfo{Pattern: activity.Deployment, Version: activity.DeploymentVersion}
 		}
-		a.printNamespace(n, deployment)
+		a.printNamespace(info, deployment)
 		if activity.IsObject() {
-			printSection(a.io.Out, "values", valueRows(ctx, ns, n.Variables))
+			printSection(a.io.Out, "values", valueRows(ctx, ns, info.Variables))
 		}
 	}
 	a.printActivity(out, name, activity)
-	return missing
+	return showErr // nil, or ErrNotFound
 }
 
+// valueRows returns a row for each field of an object. In place of a large value, and of all values
+// after maxShownFields, it names the command that prints the value.
 func valueRows(ctx context.Context, ns *tasks.Namespace, fields []tasks.VariableInfo) (rows []string) {
 	for i, field := range fields {
 		text := fmt.Sprintf(`see "farm get %s %s"`, ns.Name(), field.Name)
@@ -132,6 +138,7 @@ func detailOf(t *tasks.Info) string {
 	return strings.Join(parts, "; ")
 }
 
+// oneLine shortens a text for the cell of a row.
 func oneLine(text string) string {
 	return present.Clip(strings.NewReplacer("\n", " ", "\t", " ").Replace(text), maxDetailBytes)
 }

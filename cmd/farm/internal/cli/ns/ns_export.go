@@ -25,70 +25,71 @@ func (a *actions) nsExportCommand() *cli.Command {
 		Description: "FILE may be - for standard output. An existing FILE must be an export or empty. The file has a checksum; docs/develop/format.md describes the format.",
 		Flags:       cmdline.ClientFlags(),
 		Action: cmdline.Action(2, 2, func(c *cli.Context, args []string) error {
-			if err := connect.RefuseGroup(args[0], "an export holds one: \"farm backup\" saves all"); err != nil {
+			name, file := args[0], args[1]
+			if err := connect.RefuseGroup(name, "an export holds one: \"farm backup\" saves all"); err != nil {
 				return err
 			}
-			if args[1] == "-" && a.io.OutTerm {
+			if file == "-" && a.io.OutTerm {
 				return usage.Errorf("ns export: a terminal cannot show an export: name a file, or redirect the output")
 			}
-			if err := checkExportName(args[1]); err != nil {
+			if err := checkExportName(file); err != nil {
 				return err
 			}
 			return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
-				return a.runNsExport(ctx, conn, args[0], args[1], c.Bool("json"))
+				return a.runNsExport(ctx, conn, name, file, c.Bool("json"))
 			})
 		}),
 	}
 }
 
 func (a *actions) runNsExport(ctx context.Context, conn *connect.Connection, name, file string, asJSON bool) error {
-	held, err := conn.Namespace(name).Export(a.io.WithWarnings(ctx))
+	content, err := conn.Namespace(name).Export(a.io.WithWarnings(ctx))
 	if err != nil {
 		return err
 	}
-	e := &namespace.Export{Name: name, Version: held.Version, Items: held.Items}
+	export := &namespace.Export{Name: name, Version: content.Version, Items: content.Items}
 	if file == "-" {
 		if err := a.io.MakeOutPrivate(); err != nil {
 			return err
 		}
-		return e.Write(a.io.Out)
+		return export.Write(a.io.Out)
 	}
-	size, err := writeExport(e, file)
+	size, err := writeExport(export, file)
 	if err != nil {
 		return fmt.Errorf("write the export: %w", err)
 	}
-	delete(held.Items, namespace.ReceiptsItem) // farm's own record of IDs does not count as an item
+	delete(content.Items, namespace.ReceiptsItem) // farm's own record of IDs does not count as an item
 	if asJSON {
-		return a.io.PrintJSON(view.ExportJSON{Namespace: name, Version: held.Version, Items: len(held.Items), Bytes: size, File: file})
+		return a.io.PrintJSON(view.ExportJSON{Namespace: name, Version: content.Version, Items: len(content.Items), Bytes: size, File: file})
 	}
-	a.io.Message("namespace %s, version %d, %d items, is in %s", name, held.Version, len(held.Items), file)
+	a.io.Message("namespace %s, version %d, %d items, is in %s", name, content.Version, len(content.Items), file)
 	return nil
 }
 
 // writeExport writes the file and returns its size.
 func writeExport(e *namespace.Export, file string) (size int, err error) {
 	f, err := atomicfile.Export.Create(file, 0o600)
-	if _, ok := errors.AsType[*atomicfile.KindError](err); ok {
+	if _, ok := errors.AsType[*atomicfile.KindError](err); ok { // the existing file is no export
 		return 0, fmt.Errorf("%w: %w", tasks.ErrConflict, err)
 	}
 	if err != nil {
 		return 0, err
 	}
 	defer f.Discard()
-	count := &counter{w: f}
+	count := &countingWriter{w: f}
 	if err := e.Write(count); err != nil {
 		return 0, err
 	}
 	return count.n, f.Commit()
 }
 
-// counter counts the bytes that are written to w.
-type counter struct {
+// countingWriter counts the bytes that are written to w.
+type countingWriter struct {
 	w io.Writer
 	n int
 }
 
-func (c *counter) Write(b []byte) (int, error) {
+func (c *countingWriter) Write(b []byte) (int, error) {
 	n, err := c.w.Write(b)
 	c.n += n
 	return n, err
@@ -100,13 +101,13 @@ func (a *actions) nsImportCommand() *cli.Command {
 		Description: "FILE may be - for standard input. The command fails if NS exists. " + connect.SelectionHelp,
 		Flags:       cmdline.ClientFlags(),
 		Action: cmdline.Action(2, 2, func(c *cli.Context, args []string) error {
-			e, err := a.readExport(args[1])
+			export, err := a.readExport(args[1])
 			if err != nil {
 				return err
 			}
 			return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
 				return a.forEachNamespace(ctx, conn, args[0], func(ctx context.Context, ns string) error {
-					return removeFirst(conn.Namespace(ns).Import(ctx, e.Items), ns)
+					return withRemoveAdvice(conn.Namespace(ns).Import(ctx, export.Items), ns)
 				})
 			})
 		}),
@@ -125,24 +126,26 @@ func (a *actions) readExport(file string) (*namespace.Export, error) {
 		defer f.Close()
 		in = f
 	}
-	e, err := namespace.ReadExport(in)
+	export, err := namespace.ReadExport(in)
 	if err == nil {
-		err = namespace.Validate(e.Items)
+		err = namespace.Validate(export.Items)
 	}
 	if err == nil {
-		err = namespace.Check(e.Items, "")
+		err = namespace.Check(export.Items, "") // an empty cell compiles only the declarations
 	}
 	if err != nil {
 		return nil, fmt.Errorf("import %s: %w", file, err)
 	}
-	return e, nil
+	return export, nil
 }
 
 // checkExportName refuses a name that promises another format than that of an exported
 // namespace. It accepts .json, under which scripts keep their exports.
 func checkExportName(path string) error {
-	o, err := records.OutputOf(path)
-	if err == nil && (o == records.Output{} || o == records.Output{Format: records.JSON}) {
+	output, err := records.OutputOf(path)
+	namesNoFormat := output == records.Output{}
+	namesJSON := output == records.Output{Format: records.JSON}
+	if err == nil && (namesNoFormat || namesJSON) {
 		return nil
 	}
 	return usage.Errorf("ns export: the name %s promises another format than that of an export, which only farm reads; end it in .farm, or print a variable with \"farm get\"", path)

@@ -32,8 +32,8 @@ func (a *actions) runNsHistory(ctx context.Context, conn *connect.Connection, se
 	if many {
 		columns = append(columns, "NAMESPACE")
 	}
-	t := a.io.Table(columns...)
-	hasTable := false
+	table := a.io.Table(columns...)
+	hasTable := false // stays false with --json, and if all namespaces fail
 	err = cmdline.ForEach(ctx, a.io, names, func(ctx context.Context, name string) (func() error, error) {
 		versions, err := conn.Namespace(name).History(ctx)
 		return func() error {
@@ -43,13 +43,13 @@ func (a *actions) runNsHistory(ctx context.Context, conn *connect.Connection, se
 			hasTable = true
 			for _, v := range versions {
 				row := []any{v.Number, a.io.TimeText(v.Made), v.Changed, v.Restorable, v.Task, name}
-				t.Row(row[:len(columns)]...)
+				table.Row(row[:len(columns)]...) // the last cell is only for the column NAMESPACE
 			}
 			return nil
 		}, err
 	})
 	if hasTable {
-		t.Print()
+		table.Print()
 	}
 	return err
 }

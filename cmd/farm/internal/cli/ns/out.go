@@ -25,8 +25,9 @@ func rawCSVFlag() cli.Flag {
 // writesFile reports whether --out names a file. As for jobs, "-" means the usual output.
 func writesFile(c *cli.Context) bool { return c.String("out") != "" && c.String("out") != "-" }
 
-// runOut runs get or gather with --out.
-func (a *actions) runOut(ctx context.Context, conn *connect.Connection, c *cli.Context, selection string, requestFor func(*tasks.View) *export.Request) error {
+// exportToFile runs get or gather with --out. requestFor returns the export of the verb for a group
+// of namespaces.
+func (a *actions) exportToFile(ctx context.Context, conn *connect.Connection, c *cli.Context, selection string, requestFor func(*tasks.View) *export.Request) error {
 	path := c.String("out")
 	if c.Bool("json") || c.Bool("type") || c.Bool("lines") {
 		return usage.Errorf("the name of the file chooses what --out writes, so remove --json, -o, --type and --lines")

@@ -19,9 +19,12 @@ import (
 	"farm/tasks"
 )
 
-// heldOutputBytes is the output that get and gather keep in memory, so that they can start again if
-// the leader changes.
-const heldOutputBytes = 4 << 20
+// This file prints the variables of a group for "farm get" and "farm gather". Both use a
+// tasks.Scan, which reads all namespaces as they were at one moment. A scan starts again if the
+// leader changes, so both commands hold their output back.
+
+// maxBufferedBytes is the amount of output that get and gather keep in memory.
+const maxBufferedBytes = 4 << 20
 
 func pagesFlag() cli.Flag {
 	return &cli.BoolFlag{Name: "pages", Usage: "go on if the farm cannot keep one moment of the group, for example after a change of its leader; a sum can then be wrong"}
@@ -29,56 +32,50 @@ func pagesFlag() cli.Flag {
 
 // groupToRead returns the view of a selection, after the warning about its messages.
 func (a *actions) groupToRead(ctx context.Context, conn *connect.Connection, selection string, stale bool) (*tasks.View, error) {
-	v, err := conn.Client.Select(ctx, selection)
+	group, err := conn.Client.Select(ctx, selection)
 	if err != nil {
 		return nil, err
 	}
 	if stale {
-		v = v.Stale()
+		group = group.Stale()
 	}
-	return v, a.warnOfMessages(ctx, v)
+	return group, a.warnOfMessages(ctx, group)
 }
 
-func (a *actions) runGet(ctx context.Context, conn *connect.Connection, o *getOptions) error {
-	group, err := a.groupToRead(ctx, conn, o.selection, o.stale)
+// runGet prints one variable of each namespace.
+func (a *actions) runGet(ctx context.Context, conn *connect.Connection, opts *getOptions) error {
+	group, err := a.groupToRead(ctx, conn, opts.selection, opts.stale)
 	if err != nil {
 		return err
 	}
-	var p *valuePrinter
-	options := tasks.ScanOptions{Variables: []string{o.key}, Pages: o.pages, Repeatable: !tasks.IsSelection(o.selection)}
+	var printer *valuePrinter
+	// For a single namespace nothing is printed before the end, so the scan can always start again.
+	options := tasks.ScanOptions{Variables: []string{opts.key}, Pages: opts.pages, Repeatable: !tasks.IsSelection(opts.selection)}
 	// Scan can call the function again after a change of the leader, so each call begins anew.
-	err = group.Scan(ctx, options, func(s *tasks.Scan) error {
-		p = &valuePrinter{a: a, conn: conn, options: o, scan: s}
-		if !o.showType || o.json {
-			return s.Each(ctx, func(row *tasks.Row) func() error { return p.prepare(ctx, row) })
+	err = group.Scan(ctx, options, func(scan *tasks.Scan) error {
+		printer = &valuePrinter{actions: a, conn: conn, options: opts, scan: scan}
+		if opts.showType && !opts.json {
+			return printer.addTypes(ctx)
 		}
-		for row, err := range s.Types(ctx) {
-			if err == nil {
-				err = p.add(p.line(ctx, row, &tasks.Variable{Type: row.Values[0].Type}, row.Values[0].Err))
-			}
-			if err != nil {
-				return err
-			}
-		}
-		return nil
+		return scan.Each(ctx, func(row *tasks.Row) func() error { return printer.prepare(ctx, row) })
 	})
 	if err != nil {
-		return fmt.Errorf("get %s in %s: %w", o.key, o.selection, err)
+		return fmt.Errorf("get %s in %s: %w", opts.key, opts.selection, err)
 	}
-	if err := p.flush(); err != nil {
+	if err := printer.flush(); err != nil {
 		return err
 	}
-	return cmdline.ReportedFailures(len(p.scan.Names()), p.failed)
+	return cmdline.ReportedFailures(len(printer.scan.Names()), printer.failed)
 }
 
 // valuePrinter prints the lines of get.
 type valuePrinter struct {
-	a       *actions
+	actions *actions
 	conn    *connect.Connection
 	options *getOptions
 	scan    *tasks.Scan
 
-	held      []valueLine // not printed yet
+	pending   []valueLine // not printed yet
 	bytes     int         // of all lines so far
 	failed    []error
 	hasWarned bool
@@ -93,41 +90,59 @@ type valueLine struct {
 	err       error
 }
 
+// addTypes queues the type of the variable in each namespace, without reading the values.
+func (p *valuePrinter) addTypes(ctx context.Context) error {
+	for row, err := range p.scan.Types(ctx) {
+		if err != nil {
+			return err
+		}
+		value := row.Values[0] // the scan has one variable
+		if err := p.add(p.newLine(ctx, row, &tasks.Variable{Type: value.Type}, value.Err)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// prepare decodes the value of a row, which Scan.Each does for several rows in parallel. emit
+// queues the line.
 func (p *valuePrinter) prepare(ctx context.Context, row *tasks.Row) (emit func() error) {
-	v, err := row.Variable(ctx, 0)
-	line := p.line(ctx, row, v, err)
+	variable, err := row.Variable(ctx, 0)
+	line := p.newLine(ctx, row, variable, err)
 	return func() error { return p.add(line) }
 }
 
-func (p *valuePrinter) line(ctx context.Context, row *tasks.Row, v *tasks.Variable, err error) valueLine {
-	o, line := p.options, valueLine{namespace: row.Namespace, key: p.options.key, variable: v}
-	isRead := v != nil && row.Values[0].Err == nil
+// newLine returns the line for the variable of a row, or for the error of reading it.
+func (p *valuePrinter) newLine(ctx context.Context, row *tasks.Row, variable *tasks.Variable, err error) valueLine {
+	opts := p.options
+	line := valueLine{namespace: row.Namespace, key: p.options.key, variable: variable}
+	isRead := variable != nil && row.Values[0].Err == nil
 	switch {
-	case isRead && o.showType:
-		line.text = v.Type
-	case isRead && v.Shown != "" && p.a.io.OutTerm && !o.json: // also if the value has no JSON
-		line.text = v.Shown
+	case isRead && opts.showType:
+		line.text = variable.Type
+	case isRead && variable.Shown != "" && p.actions.io.OutTerm && !opts.json: // also if the value has no JSON
+		line.text = variable.Shown
 	case err != nil && row.Exists:
 		line.err = err
 	case err != nil:
-		line.err = missingNamespace(ctx, p.conn.Namespace(row.Namespace), err)
+		line.err = explainNotFound(ctx, p.conn.Namespace(row.Namespace), err)
 	default:
-		line.text = string(v.JSON)
+		line.text = string(variable.JSON)
 	}
 	return line
 }
 
 // add queues a line. While the output is small, it stays in memory, so that the scan can start
-// again after a change of the leader. Beyond heldOutputBytes, add prints the lines and forbids such
-// a restart.
+// again after a change of the leader. Beyond maxBufferedBytes, add prints the lines and forbids
+// such a restart.
 func (p *valuePrinter) add(line valueLine) error {
 	const lineBytes = 200 // of memory, besides the text
-	p.held = append(p.held, line)
+	p.pending = append(p.pending, line)
 	p.bytes += lineBytes + len(line.text)
 	if line.variable != nil {
 		p.bytes += len(line.variable.JSON)
 	}
-	if p.bytes <= heldOutputBytes || len(p.scan.Names()) == 1 {
+	if p.bytes <= maxBufferedBytes || len(p.scan.Names()) == 1 {
 		return nil
 	}
 	p.scan.NoRestart()
@@ -135,32 +150,33 @@ func (p *valuePrinter) add(line valueLine) error {
 }
 
 func (p *valuePrinter) flush() error {
-	for _, line := range p.held {
+	for _, line := range p.pending {
 		if err := p.print(line); err != nil {
 			return err
 		}
 	}
-	p.held = nil
+	p.pending = nil
 	return nil
 }
 
 func (p *valuePrinter) print(line valueLine) error {
-	o, v, streams := p.options, line.variable, p.a.io
+	opts, streams := p.options, p.actions.io
+	variable := line.variable
 	if line.err != nil {
 		p.failed = append(p.failed, line.err)
-		if len(p.scan.Names()) > 1 {
+		if len(p.scan.Names()) > 1 { // a single error becomes that of the command
 			streams.Message("%v", line.err)
 		}
 		return nil
 	}
-	if v.Warning != "" && !o.showType && !p.hasWarned {
+	if variable.Warning != "" && !opts.showType && !p.hasWarned {
 		p.hasWarned = true
-		streams.Message("warning: %s in %s: %s", line.key, line.namespace, v.Warning)
+		streams.Message("warning: %s in %s: %s", line.key, line.namespace, variable.Warning)
 	}
 	switch {
-	case o.json:
-		return streams.PrintJSON(view.VariableJSON{Namespace: line.namespace, Key: line.key, Value: v.JSON, Type: v.Type, Version: v.Version, Index: v.Index, Warning: v.Warning})
-	case tasks.IsSelection(o.selection):
+	case opts.json:
+		return streams.PrintJSON(view.VariableJSON{Namespace: line.namespace, Key: line.key, Value: variable.JSON, Type: variable.Type, Version: variable.Version, Index: variable.Index, Warning: variable.Warning})
+	case tasks.IsSelection(opts.selection):
 		streams.PrintValue(line.namespace+": ", line.text)
 	default:
 		streams.PrintValue("", line.text)
@@ -168,36 +184,37 @@ func (p *valuePrinter) print(line valueLine) error {
 	return nil
 }
 
-func (a *actions) runGather(ctx context.Context, conn *connect.Connection, o *gatherOptions) error {
-	group, err := a.groupToRead(ctx, conn, o.selection, o.stale)
+// runGather prints the elements of a variable of all namespaces as one list.
+func (a *actions) runGather(ctx context.Context, conn *connect.Connection, opts *gatherOptions) error {
+	group, err := a.groupToRead(ctx, conn, opts.selection, opts.stale)
 	if err != nil {
 		return err
 	}
 	var list gatheredList
 	defer list.discard()
 	var warning string
-	options := tasks.ScanOptions{Variables: []string{o.key}, Pages: o.pages, Repeatable: true}
-	err = group.Scan(ctx, options, func(s *tasks.Scan) (err error) {
-		list.discard()
-		list = gatheredList{options: o, namespaces: s.Names()}
-		warning, err = s.GatherJSON(ctx, list.add)
+	options := tasks.ScanOptions{Variables: []string{opts.key}, Pages: opts.pages, Repeatable: true}
+	err = group.Scan(ctx, options, func(scan *tasks.Scan) (err error) {
+		list.discard() // the scan may have started again
+		list = gatheredList{options: opts, namespaces: scan.Names()}
+		warning, err = scan.GatherJSON(ctx, list.add)
 		return err
 	})
 	if warning != "" {
 		a.io.Message("warning: %s", warning)
 	}
 	if failed, ok := errors.AsType[*tasks.ViewError](err); ok {
-		// Limited, because each failure costs a request.
+		// Explain only the first failures, because each explanation costs a request.
 		for _, f := range failed.Failed[:min(len(failed.Failed), tasks.MaxView)] {
-			f.Err = missingNamespace(ctx, conn.Namespace(f.Namespace), f.Err)
+			f.Err = explainNotFound(ctx, conn.Namespace(f.Namespace), f.Err)
 		}
 		return cmdline.ReportViewError(a.io, err)
 	}
 	switch {
 	case err != nil:
-		return fmt.Errorf("get %s in %s: %w", o.key, o.selection, err)
-	case o.json:
-		return a.io.PrintJSON(view.GatherJSON{Key: o.key, Elements: list.length, Namespaces: list.namespaces, Values: list.values})
+		return fmt.Errorf("get %s in %s: %w", opts.key, opts.selection, err)
+	case opts.json:
+		return a.io.PrintJSON(view.GatherJSON{Key: opts.key, Elements: list.length, Namespaces: list.namespaces, Values: list.values})
 	}
 	return list.print(a.io.Out)
 }
@@ -216,7 +233,8 @@ type gatheredList struct {
 
 func (l *gatheredList) add(elements []json.RawMessage) error {
 	if l.options.json {
-		l.values, l.length = append(l.values, elements...), l.length+len(elements)
+		l.values = append(l.values, elements...)
+		l.length += len(elements)
 		return nil
 	}
 	for _, element := range elements {
@@ -229,7 +247,7 @@ func (l *gatheredList) add(elements []json.RawMessage) error {
 			l.text = append(l.text, element...)
 		}
 		l.length++
-		if len(l.text) <= heldOutputBytes {
+		if len(l.text) <= maxBufferedBytes {
 			continue
 		}
 		if err := l.spill(); err != nil {
@@ -239,6 +257,7 @@ func (l *gatheredList) add(elements []json.RawMessage) error {
 	return nil
 }
 
+// spill moves the text from memory to the temporary file.
 func (l *gatheredList) spill() (err error) {
 	if l.file == nil {
 		if l.file, err = os.CreateTemp("", "farm-gather-"); err != nil {

@@ -16,8 +16,9 @@ func (a *actions) removeVariableCommand() *cli.Command {
 		Description: "KEY is the name of the variable or declaration. " + connect.SelectionHelp,
 		Flags:       cmdline.ClientFlags(),
 		Action: a.farm.Action(2, 2, func(ctx context.Context, conn *connect.Connection, _ *cli.Context, args []string) error {
-			return a.changeTogether(ctx, conn, args[0], func(ctx context.Context, n *tasks.Namespace) error {
-				return missingNamespace(ctx, n, n.Delete(ctx, args[1]))
+			selection, key := args[0], args[1]
+			return a.changeTogether(ctx, conn, selection, func(ctx context.Context, n *tasks.Namespace) error {
+				return explainNotFound(ctx, n, n.Delete(ctx, key))
 			})
 		}),
 	}

@@ -27,29 +27,32 @@ func (a *actions) scatterCommand() *cli.Command {
 			"gets a type that fits the whole list. " + connect.SelectionHelp + " A running loop gets all parts between the same two rounds. In other namespaces, after an interruption, some can have their part and others not; run the command again.",
 		Flags: cmdline.ClientFlags(append(cmdline.DataFlags(), setIDFlag())...),
 		Action: cmdline.Action(3, -1, func(c *cli.Context, args []string) error {
-			o := datafile.Reader{Streams: a.io, Paths: args[2:]}
-			if err := o.Configure("scatter", cmdline.DataSettings(c)); err != nil {
+			selection, key, paths := args[0], args[1], args[2:]
+			reader := datafile.Reader{Streams: a.io, Paths: paths}
+			if err := reader.Configure("scatter", cmdline.DataSettings(c)); err != nil {
 				return err
 			}
-			switch array, err := o.ReadArray(c.Context, tasks.MaxArrayBytes); {
+			switch array, err := reader.ReadArray(c.Context, tasks.MaxArrayBytes); {
 			case err != nil:
 				return err
 			case array != nil: // a .npy file
-				return a.scatterArray(c, &o, array, args[0], args[1])
+				return a.scatterArray(c, &reader, array, selection, key)
 			}
-			o.MaxRecord, o.Arrays = maxScatter, records.ArraysSplit
-			return a.withVariable(c, &o, args[0], args[1], func(conn *connect.Connection, typ *records.Type) error {
-				o.Type, o.GoValues = datafile.ElementType(typ), true
-				o.SetsPrivate = true
-				if o.Preview {
-					return o.RunPreview(c.Context)
+			reader.MaxRecord = maxScatter
+			reader.Arrays = records.ArraysSplit // each element of a JSON array is a record
+			return a.withVariable(c, &reader, selection, key, func(conn *connect.Connection, typ *records.Type) error {
+				reader.Type = datafile.ElementType(typ)
+				reader.GoValues = true    // a number without a type becomes a float64
+				reader.SetsPrivate = true // keys can fill unexported fields
+				if reader.Preview {
+					return reader.RunPreview(c.Context)
 				}
-				values, err := o.Sequence(c.Context, maxScatter)
+				values, err := reader.Sequence(c.Context, maxScatter)
 				if err != nil {
 					return err
 				}
-				return a.runScatter(c.Context, c, conn, args[0], args[1], len(values), func(ctx context.Context, v *tasks.View) error {
-					return v.ScatterJSON(ctx, args[1], values)
+				return a.runScatter(c.Context, c, conn, selection, key, len(values), func(ctx context.Context, group *tasks.View) error {
+					return group.ScatterJSON(ctx, key, values)
 				})
 			})
 		}),
@@ -60,32 +63,34 @@ func (a *actions) scatterCommand() *cli.Command {
 func (a *actions) runScatter(ctx context.Context, c *cli.Context, conn *connect.Connection, selection, key string, elements int,
 	scatter func(context.Context, *tasks.View) error,
 ) error {
-	v, err := conn.Select(ctx, selection)
+	group, err := conn.Select(ctx, selection)
 	if err != nil {
 		return err
 	}
-	// With the context of Gather, sets collects the skips and conflicts that --id causes.
+	// With --id, a namespace skips a repeated change, and refuses another value. sets collects
+	// these namespaces through the context of its method Gather.
 	sets := &warning.NamedSets{ID: c.String("id"), Variable: key}
-	if err := a.endViewSets(sets, scatter(sets.Gather(ctx), v.WithID(sets.ID))); err != nil {
+	err = scatter(sets.Gather(ctx), group.WithID(sets.ID))
+	if err := a.reportGroupSets(sets, err); err != nil {
 		return err
 	}
 	if c.Bool("json") {
-		return a.io.PrintJSON(view.ScatterJSON{Key: key, Elements: elements, Namespaces: v.Names()})
+		return a.io.PrintJSON(view.ScatterJSON{Key: key, Elements: elements, Namespaces: group.Names()})
 	}
-	a.io.Message("%d elements in %d namespaces", elements, len(v.Names()))
+	a.io.Message("%d elements in %d namespaces", elements, len(group.Names()))
 	return nil
 }
 
-// withoutRefused removes the refused sets from the error of a view, because endSets reports them
+// withoutRefused removes the refused sets from the error of a view, because reportSets reports them
 // together. It returns nil if no other namespace has failed.
 func withoutRefused(err error, sets *warning.NamedSets) error {
-	all, isOfView := errors.AsType[*tasks.ViewError](err)
-	if !isOfView {
+	viewErr, ok := errors.AsType[*tasks.ViewError](err)
+	if !ok {
 		return err
 	}
-	all.Failed = slices.DeleteFunc(all.Failed, func(e *tasks.NamespaceError) bool { return sets.Refuses(e.Namespace) })
-	if len(all.Failed) == 0 {
+	viewErr.Failed = slices.DeleteFunc(viewErr.Failed, func(e *tasks.NamespaceError) bool { return sets.Refuses(e.Namespace) })
+	if len(viewErr.Failed) == 0 {
 		return nil
 	}
-	return all
+	return viewErr
 }

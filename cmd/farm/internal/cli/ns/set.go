@@ -33,56 +33,61 @@ func (a *actions) setCommand() *cli.Command {
 			&cli.BoolFlag{Name: "strict", Usage: "also refuse the columns and keys of a file that the type of the variable does not have"},
 			setIDFlag(),
 			&cli.StringSliceFlag{Name: "in", Usage: "read the value from `FILE`; may be repeated", KeepSpace: true})...),
-		Action: func(c *cli.Context) error {
-			n := 3
-			if c.IsSet("in") {
-				n = 2
-			}
-			args, err := cmdline.WantArgs(c, n, n)
-			if err != nil {
-				return err
-			}
-			value, err := a.valueFromArgs(c, args)
-			if err != nil {
-				return err
-			}
-			switch {
-			case value.JSON != nil && value.Preview:
-				fmt.Fprintf(a.io.JSONOut(), "%s\n", value.JSON)
-				return nil
-			case value.JSON != nil: // the value is the argument itself
-				return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
-					return a.runSet(ctx, conn, args[0], args[1], c.String("id"), value, false)
-				})
-			}
-			switch array, err := value.ReadArray(c.Context, tasks.MaxItemBytes); {
-			case err != nil:
-				return err
-			case array != nil: // a .npy file
-				return a.setArray(c, &value.Reader, array, args[0], args[1])
-			}
-			return a.withVariable(c, &value.Reader, args[0], args[1], func(conn *connect.Connection, typ *records.Type) error {
-				isPiped := !c.IsSet("in") && args[2] == records.Stdin
-				value.ReadAs(typ)
-				// Partial lets null and missing keys leave zeros, as in an argument. That also
-				// applies to piped JSON, unless the variable is a list, for which the input can be
-				// records.
-				value.Partial = value.Partial || (isPiped && datafile.ElementType(typ) == nil)
-				if value.Preview {
-					return value.RunPreview(c.Context)
-				}
-				if err := value.ReadFiles(c.Context); err != nil {
-					return err
-				}
-				isData := c.IsSet("in") || (isPiped && value.HasRecords)
-				err := a.runSet(c.Context, conn, args[0], args[1], c.String("id"), value, isData)
-				if isPiped && !isData && !value.Strict && errors.Is(err, tasks.ErrInvalid) {
-					return fmt.Errorf("%w\nTo ignore the further keys of a data file, use farm set --in - NS KEY", err)
-				}
-				return err
-			})
-		},
+		Action: a.setAction,
 	}
+}
+
+// setAction carries out "farm set". The value is an argument, a NumPy array, or data whose reading
+// depends on the type of the existing variable.
+func (a *actions) setAction(c *cli.Context) error {
+	argCount := 3 // NS KEY JSON
+	if c.IsSet("in") {
+		argCount = 2
+	}
+	args, err := cmdline.WantArgs(c, argCount, argCount)
+	if err != nil {
+		return err
+	}
+	selection, key := args[0], args[1]
+	value, err := a.valueFromArgs(c, args)
+	if err != nil {
+		return err
+	}
+	switch {
+	case value.JSON != nil && value.Preview:
+		fmt.Fprintf(a.io.JSONOut(), "%s\n", value.JSON)
+		return nil
+	case value.JSON != nil: // the value is the argument itself
+		return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
+			return a.runSet(ctx, conn, selection, key, c.String("id"), value, false /* isData */)
+		})
+	}
+	switch array, err := value.ReadArray(c.Context, tasks.MaxItemBytes); {
+	case err != nil:
+		return err
+	case array != nil: // a .npy file
+		return a.setArray(c, &value.Reader, array, selection, key)
+	}
+	return a.withVariable(c, &value.Reader, selection, key, func(conn *connect.Connection, typ *records.Type) error {
+		isPiped := !c.IsSet("in") && args[2] == records.Stdin
+		value.ReadAs(typ)
+		// Partial lets null and missing keys leave zeros, as in an argument. That also applies to
+		// piped JSON, unless the variable is a list, for which the input can be records.
+		value.Partial = value.Partial || (isPiped && datafile.ElementType(typ) == nil)
+		if value.Preview {
+			return value.RunPreview(c.Context)
+		}
+		if err := value.ReadFiles(c.Context); err != nil {
+			return err
+		}
+		// Unlike a single JSON value, data can have keys for which the variable has no field.
+		isData := c.IsSet("in") || (isPiped && value.HasRecords)
+		err := a.runSet(c.Context, conn, selection, key, c.String("id"), value, isData)
+		if isPiped && !isData && !value.Strict && errors.Is(err, tasks.ErrInvalid) {
+			return fmt.Errorf("%w\nTo ignore the further keys of a data file, use farm set --in - NS KEY", err)
+		}
+		return err
+	})
 }
 
 func setIDFlag() cli.Flag {
@@ -98,52 +103,56 @@ var unusualKey = sync.OnceValue(func() *regexp.Regexp {
 // valueFromArgs returns the value that the command line describes: its last argument, standard
 // input, or the files of --in.
 func (a *actions) valueFromArgs(c *cli.Context, args []string) (*datafile.Value, error) {
-	v := datafile.NewValue(a.io, c.StringSlice("in"))
-	if err := v.Configure("set", cmdline.DataSettings(c)); err != nil {
+	value := datafile.NewValue(a.io, c.StringSlice("in"))
+	if err := value.Configure("set", cmdline.DataSettings(c)); err != nil {
 		return nil, err
 	}
-	if len(args) == 3 && args[2] != records.Stdin {
-		if err := datafile.CheckJSON(args[2]); err != nil {
-			if st, err := os.Stat(args[2]); err == nil && st.Mode().IsRegular() {
-				return nil, usage.Errorf("%s is a file, not JSON: use --in %s to read it", console.QuoteStart(args[2]), args[2])
-			}
-			return nil, err
-		}
-		mayLackValue := strings.Contains(args[2], "null") || strings.Contains(args[2], "{")
-		needsReader := unusualKey().MatchString(args[2]) || (mayLackValue && !v.Preview)
-		if needsReader && utf8.ValidString(args[2]) {
-			// The reader of files finds the field of an unusual key, and reports a null or a
-			// missing key that becomes 0.
-			v.UseArgument(args[2])
-		} else {
-			v.JSON = json.RawMessage(args[2])
-		}
-		return v, nil
+	if len(args) < 3 { // --in names the files
+		return value, nil
 	}
-	if len(args) == 3 {
-		v.Paths = []string{records.Stdin}
+	text := args[2]
+	if text == records.Stdin {
+		value.Paths = []string{records.Stdin}
+		return value, nil
 	}
-	return v, nil
+	if err := datafile.CheckJSON(text); err != nil {
+		if st, err := os.Stat(text); err == nil && st.Mode().IsRegular() {
+			return nil, usage.Errorf("%s is a file, not JSON: use --in %s to read it", console.QuoteStart(text), text)
+		}
+		return nil, err
+	}
+	// Simple JSON goes to the farm as it is. Other JSON passes through the reader of files, which
+	// finds the field of an unusual key, and reports a null or a missing key that becomes 0.
+	mayLackValue := strings.Contains(text, "null") || strings.Contains(text, "{")
+	needsReader := unusualKey().MatchString(text) || (mayLackValue && !value.Preview)
+	if needsReader && utf8.ValidString(text) {
+		value.UseArgument(text)
+	} else {
+		value.JSON = json.RawMessage(text)
+	}
+	return value, nil
 }
 
 // runSet sets a variable in all namespaces of a selection. isData permits keys that have no place
 // in the variable.
-func (a *actions) runSet(ctx context.Context, conn *connect.Connection, selection, key, id string, v *datafile.Value, isData bool) error {
-	// With the context of Gather, sets collects the skips and conflicts that --id causes.
+func (a *actions) runSet(ctx context.Context, conn *connect.Connection, selection, key, id string, value *datafile.Value, isData bool) error {
+	// With --id, a namespace skips a repeated change, and refuses another value. sets collects
+	// these namespaces through the context of its method Gather.
 	sets := &warning.NamedSets{ID: id, Variable: key}
-	set := tasks.JSONSetter(v.JSON, isData && !v.Strict)
+	set := tasks.JSONSetter(value.JSON, isData && !value.Strict)
 	err := a.changeTogether(sets.Gather(ctx), conn, selection, func(ctx context.Context, n *tasks.Namespace) error {
-		if err := set(ctx, n.WithID(id), key); !sets.Refuses(n.Name()) {
-			return err
+		err := set(ctx, n.WithID(id), key)
+		if sets.Refuses(n.Name()) {
+			return nil // reportSets reports all conflicts together
 		}
-		return nil // endSets reports all conflicts together
+		return err
 	})
-	return a.endSets(sets, err)
+	return a.reportSets(sets, err)
 }
 
-// endSets tells the user in which namespaces a set with --id was skipped or refused. err has the
+// reportSets tells the user in which namespaces a set with --id was skipped or refused. err has the
 // other failures. It returns the error of the command.
-func (a *actions) endSets(sets *warning.NamedSets, err error) error {
+func (a *actions) reportSets(sets *warning.NamedSets, err error) error {
 	if notice := sets.Notice(); notice != "" {
 		a.io.Message("%s", notice)
 	}

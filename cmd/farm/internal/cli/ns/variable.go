@@ -17,24 +17,24 @@ import (
 
 // withVariable calls do with a connection and the type of a variable, which decides how the files
 // are read. The type is nil if the variable does not exist. With --preview the connection is nil.
-func (a *actions) withVariable(c *cli.Context, o *datafile.Reader, selection, key string, do func(*connect.Connection, *records.Type) error) error {
-	regular, err := o.CheckInputs()
+func (a *actions) withVariable(c *cli.Context, reader *datafile.Reader, selection, key string, do func(*connect.Connection, *records.Type) error) error {
+	canReadTwice, err := reader.CheckInputs()
 	if err != nil {
 		return err
 	}
 	// Mistakes in JSON do not depend on the type, so find them before connecting.
-	if regular && !o.Preview && o.IsJSON() && areShort(o.Paths) {
-		for _, err := range o.Records(false) {
+	if canReadTwice && !reader.Preview && reader.IsJSON() && areSmallFiles(reader.Paths) {
+		for _, err := range reader.Records(false /* tell */) {
 			if err = cmp.Or(err, context.Cause(c.Context)); err != nil {
 				return err
 			}
 		}
 	}
-	a.farm.OnlyReads = o.Preview
+	a.farm.OnlyReads = reader.Preview
 	var typ *records.Type
 	err = a.farm.With(c, func(ctx context.Context, conn *connect.Connection) (err error) {
 		typ, err = variableType(ctx, conn, selection, key)
-		if o.Preview {
+		if reader.Preview {
 			return err
 		}
 		if errors.Is(err, tasks.ErrDenied) || errors.Is(err, tasks.ErrLimit) { // writing may still be possible
@@ -44,18 +44,19 @@ func (a *actions) withVariable(c *cli.Context, o *datafile.Reader, selection, ke
 		}
 		return do(conn, typ)
 	})
-	if !o.Preview || c.Context.Err() != nil {
+	if !reader.Preview || c.Context.Err() != nil {
 		return err
 	}
+	// A preview also works without a farm or a type, so it runs after the connection has ended.
 	if err != nil && !errors.Is(err, connect.ErrNoFarm) {
 		a.io.Message("the preview does not use the type of %s: %v", key, err)
 	}
 	return do(nil, typ)
 }
 
-// areShort reports whether some files are so small that checking them in advance costs less than
-// starting a farm in vain.
-func areShort(paths []string) bool {
+// areSmallFiles reports whether some files are so small that checking them in advance costs less
+// than starting a farm in vain.
+func areSmallFiles(paths []string) bool {
 	const shortBytes = 1 << 20
 	var total int64
 	for _, path := range paths {

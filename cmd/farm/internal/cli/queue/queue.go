@@ -23,18 +23,18 @@ type actions struct {
 
 // Commands returns the commands of this package.
 func Commands(streams *console.Streams, farm *connect.Connector) []*cli.Command {
-	a := &actions{streams, farm}
+	a := &actions{io: streams, farm: farm}
 	return []*cli.Command{a.queueCommand()}
 }
 
 func (a *actions) queueCommand() *cli.Command {
 	return &cli.Command{
 		Name: "queue", Usage: "list, show, pause, resume and limit queues", UsageText: "farm queue VERB [flags] [args]",
-		Subcommands: []*cli.Command{a.queueLsCommand(), a.queueShowCommand(), a.queuePauseCommand(true), a.queuePauseCommand(false), a.queueSetCommand()},
+		Subcommands: []*cli.Command{a.queueListCommand(), a.queueShowCommand(), a.queuePauseCommand(), a.queueResumeCommand(), a.queueSetCommand()},
 	}
 }
 
-func (a *actions) queueLsCommand() *cli.Command {
+func (a *actions) queueListCommand() *cli.Command {
 	return &cli.Command{
 		Name: "list", Aliases: []string{"ls"}, Usage: "list queues", UsageText: "farm queue list [flags]", Flags: cmdline.ClientFlags(),
 		Description: "List paused queues, and queues with limits or with unfinished or parked tasks. \"Delayed\" tasks wait for a time " +
@@ -51,7 +51,7 @@ func (a *actions) queueLsCommand() *cli.Command {
 }
 
 func (a *actions) showQueues(list []*tasks.Queue, asJSON bool) error {
-	t := a.io.Table("QUEUE", "STATE", "WAITING", "RUNNING", "DELAYED", "PARKED", "LIMITED", "CONCURRENCY", "RATE", "KEYS")
+	table := a.io.Table("QUEUE", "STATE", "WAITING", "RUNNING", "DELAYED", "PARKED", "LIMITED", "CONCURRENCY", "RATE", "KEYS")
 	for _, q := range list {
 		if asJSON {
 			if err := a.io.PrintJSON(view.Queue(q)); err != nil {
@@ -59,10 +59,10 @@ func (a *actions) showQueues(list []*tasks.Queue, asJSON bool) error {
 			}
 			continue
 		}
-		t.Row(q.Name, view.QueueState(q), q.Waiting, q.Running, q.Delayed, view.ParkedText(q), q.Limited, limitText(q.Concurrency), q.Rate, q.Keys)
+		table.Row(q.Name, view.QueueState(q), q.Waiting, q.Running, q.Delayed, view.ParkedText(q), q.Limited, limitText(q.Concurrency), q.Rate, q.Keys)
 	}
 	if !asJSON {
-		t.Print()
+		table.Print()
 		a.showKeyLimits(list)
 	}
 	return nil
@@ -124,7 +124,8 @@ func (a *actions) showQueue(q *tasks.Queue, asJSON bool) error {
 	if asJSON {
 		return a.io.PrintJSON(view.Queue(q))
 	}
-	line := func(name string, v any) { a.io.PrintField(16, name, fmt.Sprint(v)) }
+	const nameWidth = 16
+	line := func(name string, v any) { a.io.PrintField(nameWidth, name, fmt.Sprint(v)) }
 	line("queue", q.Name)
 	line("state", view.QueueState(q))
 	line("waiting", q.Waiting)
@@ -143,25 +144,33 @@ func (a *actions) showQueue(q *tasks.Queue, asJSON bool) error {
 	return nil
 }
 
-func (a *actions) queuePauseCommand(pause bool) *cli.Command {
-	cmd := &cli.Command{
+func (a *actions) queuePauseCommand() *cli.Command {
+	return &cli.Command{
+		Name: "pause", Usage: "pause queues", UsageText: "farm queue pause [flags] QUEUE...", Flags: cmdline.ClientFlags(),
+		Description: "Tasks that a worker already has continue. All others wait until \"farm queue resume\".",
+		Action:      a.changeQueues(tasks.QueueChange{Paused: new(true)}),
+	}
+}
+
+func (a *actions) queueResumeCommand() *cli.Command {
+	return &cli.Command{
 		Name: "resume", Usage: "resume paused queues", UsageText: "farm queue resume [flags] QUEUE...", Flags: cmdline.ClientFlags(),
 		Description: "Queues that are not paused stay unchanged.",
+		Action:      a.changeQueues(tasks.QueueChange{Paused: new(false)}),
 	}
-	if pause {
-		cmd.Name, cmd.Usage, cmd.UsageText = "pause", "pause queues", "farm queue pause [flags] QUEUE..."
-		cmd.Description = "Tasks that a worker already has continue. All others wait until \"farm queue resume\"."
-	}
-	cmd.Action = a.farm.Action(1, -1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
+}
+
+// changeQueues returns an action that applies a change to each queue among its arguments.
+func (a *actions) changeQueues(change tasks.QueueChange) cli.ActionFunc {
+	return a.farm.Action(1, -1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
 		return cmdline.ForEach(ctx, a.io, args, func(ctx context.Context, name string) (func() error, error) {
-			q, err := conn.SetQueue(ctx, name, tasks.QueueChange{Paused: &pause})
+			q, err := conn.SetQueue(ctx, name, change)
 			if err != nil || !c.Bool("json") {
 				return nil, err
 			}
 			return func() error { return a.io.PrintJSON(view.Queue(q)) }, nil
 		})
 	})
-	return cmd
 }
 
 func (a *actions) queueSetCommand() *cli.Command {
@@ -193,38 +202,43 @@ func (a *actions) queueSetCommand() *cli.Command {
 	}
 }
 
-func readQueueChange(c *cli.Context) (x tasks.QueueChange, err error) {
-	number := func(name string, to **int) {
-		if c.IsSet(name) {
-			*to = new(c.Int(name))
+// readQueueChange returns the change that the flags of "farm queue set" describe.
+func readQueueChange(c *cli.Context) (change tasks.QueueChange, err error) {
+	if c.IsSet("concurrency") {
+		change.Concurrency = new(c.Int("concurrency"))
+	}
+	if c.IsSet("key-concurrency") {
+		change.KeyConcurrency = new(c.Int("key-concurrency"))
+	}
+	if change.Rate, err = readRate(c, "rate", "burst"); err != nil {
+		return change, err
+	}
+	if change.KeyRate, err = readRate(c, "key-rate", "key-burst"); err != nil {
+		return change, err
+	}
+	if change == (tasks.QueueChange{}) {
+		return change, usage.Errorf("queue set: set at least one of --concurrency, --rate, --key-concurrency and --key-rate")
+	}
+	for _, flag := range []string{"concurrency", "key-concurrency", "burst", "key-burst"} {
+		if c.Int(flag) < 0 {
+			return change, usage.Errorf("queue set: --%s cannot be negative", flag)
 		}
 	}
-	number("concurrency", &x.Concurrency)
-	number("key-concurrency", &x.KeyConcurrency)
-	for _, r := range []struct {
-		rate, burst string
-		to          **tasks.Rate
-	}{{"rate", "burst", &x.Rate}, {"key-rate", "key-burst", &x.KeyRate}} {
-		if c.IsSet(r.burst) && !c.IsSet(r.rate) {
-			return x, usage.Errorf("queue set: --%s needs --%s", r.burst, r.rate)
+	return change, nil
+}
+
+// readRate returns the rate that a pair of flags describes, or nil if neither is set.
+func readRate(c *cli.Context, rateFlag, burstFlag string) (*tasks.Rate, error) {
+	if !c.IsSet(rateFlag) {
+		if c.IsSet(burstFlag) {
+			return nil, usage.Errorf("queue set: --%s needs --%s", burstFlag, rateFlag)
 		}
-		if !c.IsSet(r.rate) {
-			continue
-		}
-		rate, err := tasks.ParseRate(c.String(r.rate))
-		if err != nil {
-			return x, usage.Errorf("queue set: --%s: %v", r.rate, err)
-		}
-		rate.Burst = c.Int(r.burst)
-		*r.to = &rate
+		return nil, nil
 	}
-	if x == (tasks.QueueChange{}) {
-		return x, usage.Errorf("queue set: set at least one of --concurrency, --rate, --key-concurrency and --key-rate")
+	rate, err := tasks.ParseRate(c.String(rateFlag))
+	if err != nil {
+		return nil, usage.Errorf("queue set: --%s: %v", rateFlag, err)
 	}
-	for name, n := range map[string]*int{"concurrency": x.Concurrency, "key-concurrency": x.KeyConcurrency, "burst": new(c.Int("burst")), "key-burst": new(c.Int("key-burst"))} {
-		if n != nil && *n < 0 {
-			return x, usage.Errorf("queue set: --%s cannot be negative", name)
-		}
-	}
-	return x, nil
+	rate.Burst = c.Int(burstFlag)
+	return &rate, nil
 }

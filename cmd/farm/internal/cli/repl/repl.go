@@ -1,4 +1,7 @@
 // Package repl has the prompt that runs cells in a namespace.
+//
+// runPrompt reads lines from a terminal, and runScript from any other input. A cellBuffer joins the
+// lines into cells, and handle runs each cell, or a command of the prompt such as ":vars".
 package repl
 
 import (
@@ -30,7 +33,7 @@ type actions struct {
 
 // Commands returns the commands of this package.
 func Commands(streams *console.Streams, farm *connect.Connector) []*cli.Command {
-	a := &actions{streams, farm}
+	a := &actions{io: streams, farm: farm}
 	return []*cli.Command{a.replCommand()}
 }
 
@@ -70,7 +73,7 @@ type repl struct {
 	engine  string        // engine that the user has set, or ""
 	timeout time.Duration // of each cell; 0: the default
 
-	entry  entry             // the cell that the user is typing
+	cell   cellBuffer        // the cell that the user is typing
 	undone map[uint64]uint64 // for each version that an undo created, the version that it restored
 }
 
@@ -78,32 +81,32 @@ func (a *actions) runRepl(ctx context.Context, conn *connect.Connection, name, e
 	r := &repl{io: a.io, conn: conn, engine: engine, ns: conn.Namespace(name), assistant: assist.New(conn.Client, name), undone: map[uint64]uint64{}}
 	in, out, ok := a.io.Editable()
 	if !ok {
-		return r.script(ctx)
+		return r.runScript(ctx)
 	}
 	r.interactive = true
 	if err := r.greet(ctx); err != nil {
 		return err
 	}
-	return r.prompt(ctx, in, out)
+	return r.runPrompt(ctx, in, out)
 }
 
 // greet prints the name and version of the namespace. It returns an error if the name is
 // invalid or no farm answers.
 func (r *repl) greet(ctx context.Context) error {
-	info, err := r.show(ctx)
+	info, err := r.namespaceInfo(ctx)
 	if err != nil {
 		return err
 	}
-	what := "new"
+	state := "new"
 	if info.Version > 0 {
-		what = fmt.Sprintf("version %d, %d variables", info.Version, len(info.Variables))
+		state = fmt.Sprintf("version %d, %d variables", info.Version, len(info.Variables))
 	}
-	r.io.Message("namespace %s, %s; :help for help, Ctrl-D to leave", r.ns.Name(), what)
+	r.io.Message("namespace %s, %s; :help for help, Ctrl-D to leave", r.ns.Name(), state)
 	return nil
 }
 
-// prompt reads cells and commands from a terminal and runs them, until the user leaves.
-func (r *repl) prompt(ctx context.Context, in, out *os.File) error {
+// runPrompt reads cells and commands from a terminal and runs them, until the user leaves.
+func (r *repl) runPrompt(ctx context.Context, in, out *os.File) error {
 	history, err := lineedit.OpenHistory(historyPath())
 	if err != nil {
 		r.io.Message("%v", err)
@@ -118,17 +121,17 @@ func (r *repl) prompt(ctx context.Context, in, out *os.File) error {
 		}
 	}()
 	for {
-		line, err := editor.ReadLine(ctx, r.entry.prompt(r.ns.Name()))
+		line, err := editor.ReadLine(ctx, r.cell.prompt(r.ns.Name()))
 		switch {
 		case errors.Is(err, lineedit.ErrInterrupt):
-			r.entry = entry{}
+			r.cell = cellBuffer{}
 			continue
 		case errors.Is(err, io.EOF):
 			return nil
 		case err != nil:
 			return err
 		}
-		for _, text := range r.entry.addTypedLine(line.Text, line.Pasted) {
+		for _, text := range r.cell.addTypedLine(line.Text, line.Pasted) {
 			switch err := r.handle(ctx, text); {
 			case errors.Is(err, errQuit):
 				return nil
@@ -141,8 +144,8 @@ func (r *repl) prompt(ctx context.Context, in, out *os.File) error {
 	}
 }
 
-// script reads cells and commands and runs them, until the input ends or one of them fails.
-func (r *repl) script(ctx context.Context) error {
+// runScript reads cells and commands and runs them, until the input ends or one of them fails.
+func (r *repl) runScript(ctx context.Context) error {
 	if r.io.InTerm {
 		r.io.Message("reading cells, separated by empty lines; Ctrl-D ends them")
 	}
@@ -155,11 +158,12 @@ func (r *repl) script(ctx context.Context) error {
 		case line, ok := <-lines:
 			switch {
 			case !ok:
-				texts, more = []string{r.entry.take()}, false
+				texts = []string{r.cell.take()} // the end of the input ends the last cell
+				more = false
 			case line.err != nil:
 				return fmt.Errorf("read cells: %w", line.err)
 			default:
-				texts = r.entry.addScriptLine(line.text)
+				texts = r.cell.addScriptLine(line.text)
 			}
 		}
 		for _, text := range texts {
@@ -183,9 +187,9 @@ func scanLines(ctx context.Context, in io.Reader) <-chan scannedLine {
 	out := make(chan scannedLine)
 	go func() {
 		defer close(out)
-		sc := bufio.NewScanner(in)
-		sc.Buffer(nil, assist.MaxSource)
-		tell := func(s scannedLine) bool {
+		scanner := bufio.NewScanner(in)
+		scanner.Buffer(nil, assist.MaxSource)
+		send := func(s scannedLine) bool {
 			select {
 			case out <- s:
 				return true
@@ -193,13 +197,13 @@ func scanLines(ctx context.Context, in io.Reader) <-chan scannedLine {
 				return false
 			}
 		}
-		for sc.Scan() {
-			if !tell(scannedLine{text: sc.Text()}) {
+		for scanner.Scan() {
+			if !send(scannedLine{text: scanner.Text()}) {
 				return
 			}
 		}
-		if err := sc.Err(); err != nil {
-			tell(scannedLine{err: err})
+		if err := scanner.Err(); err != nil {
+			send(scannedLine{err: err})
 		}
 	}()
 	return out
@@ -219,12 +223,12 @@ func historyPath() string {
 	return filepath.Join(dir, "farm", "repl_history")
 }
 
-// entry is a cell that is being typed, line by line.
-type entry struct{ text string }
+// cellBuffer is a cell that is being typed, line by line.
+type cellBuffer struct{ text string }
 
 // prompt returns the text before the next line.
-func (e *entry) prompt(ns string) string {
-	if e.text == "" {
+func (b *cellBuffer) prompt(ns string) string {
+	if b.text == "" {
 		return ns + "> "
 	}
 	return strings.Repeat(".", len([]rune(ns))) + "> "
@@ -233,49 +237,50 @@ func (e *entry) prompt(ns string) string {
 // addTypedLine adds a line from a terminal, and returns the cells and commands that are complete
 // now. Pasted lines are complete only after a typed line, so that declarations that need
 // each other stay in one cell.
-func (e *entry) addTypedLine(line string, pasted bool) []string {
-	if texts, ok := e.addCommand(line); ok {
+func (b *cellBuffer) addTypedLine(line string, pasted bool) []string {
+	if texts, ok := b.addCommand(line); ok {
 		return texts
 	}
 	blank := strings.TrimSpace(line) == ""
-	e.text += line + "\n"
-	want := assist.FindMissing(e.text)
-	switch {
-	case len(e.text) > assist.MaxSource: // too long, so the check will refuse it
-	// The cell goes on: want is what it still lacks, and Text is the end of a string or comment.
-	case pasted, want == assist.Text, want != assist.Nothing && !blank:
+	b.text += line + "\n"
+	missing := assist.FindMissing(b.text)
+	tooLong := len(b.text) > assist.MaxSource // the check of the cell will refuse it
+	inText := missing == assist.Text          // a raw string or comment, which can have empty lines
+	incomplete := missing != assist.Nothing && !blank
+	if !tooLong && (pasted || inText || incomplete) {
 		return nil
 	}
-	return []string{e.take()}
+	return []string{b.take()}
 }
 
 // addScriptLine is addTypedLine for the lines of a script. An empty line ends a cell,
 // unless a bracket or string is open.
-func (e *entry) addScriptLine(line string) []string {
-	if texts, ok := e.addCommand(line); ok {
+func (b *cellBuffer) addScriptLine(line string) []string {
+	if texts, ok := b.addCommand(line); ok {
 		return texts
 	}
 	blank := strings.TrimSpace(line) == ""
-	e.text += line + "\n"
-	want := assist.FindMissing(e.text)
-	if len(e.text) <= assist.MaxSource && (!blank || want == assist.Bracket || want == assist.Text) {
+	b.text += line + "\n"
+	missing := assist.FindMissing(b.text)
+	isOpen := missing == assist.Bracket || missing == assist.Text
+	if len(b.text) <= assist.MaxSource && (!blank || isOpen) {
 		return nil
 	}
-	return []string{e.take()}
+	return []string{b.take()}
 }
 
 // addCommand reports whether a line is a command, such as ":vars". If so, it returns the cell that
 // was typed so far, followed by the command. A line inside an open bracket or string is no command.
-func (e *entry) addCommand(line string) (texts []string, ok bool) {
-	if !strings.HasPrefix(strings.TrimSpace(line), ":") || assist.FindMissing(e.text) != assist.Nothing {
+func (b *cellBuffer) addCommand(line string) (texts []string, ok bool) {
+	if !strings.HasPrefix(strings.TrimSpace(line), ":") || assist.FindMissing(b.text) != assist.Nothing {
 		return nil, false
 	}
-	return []string{e.take(), line}, true
+	return []string{b.take(), line}, true
 }
 
 // take returns the text of the cell and clears it.
-func (e *entry) take() string {
-	text := e.text
-	e.text = ""
+func (b *cellBuffer) take() string {
+	text := b.text
+	b.text = ""
 	return text
 }

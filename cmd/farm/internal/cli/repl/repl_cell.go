@@ -22,35 +22,35 @@ func (r *repl) handle(ctx context.Context, text string) error {
 	if strings.TrimSpace(text) == "" {
 		return nil
 	}
-	p := r.newContexts(ctx)
-	defer p.end()
+	contexts := r.newInterruptContexts(ctx)
+	defer contexts.end()
 	if command := strings.TrimSpace(text); command[0] == ':' {
-		return r.command(p.work, command)
+		return r.runCommand(contexts.work, command)
 	}
-	return r.runCell(ctx, p, text)
+	return r.runCell(ctx, contexts, text)
 }
 
-// replContexts has the contexts of a running cell or command. The first Ctrl-C cancels the context
-// work, and with it the cell. The second cancels the context wait, so the prompt stops waiting for
-// the outcome. The end of the farm command cancels both.
-type replContexts struct {
+// interruptContexts has the contexts of a running cell or command. The first Ctrl-C cancels the
+// context work, and with it the cell. The second cancels the context wait, so the prompt stops
+// waiting for the outcome. The end of the farm command cancels both.
+type interruptContexts struct {
 	work, wait context.Context
 	end        func()
 }
 
-func (r *repl) newContexts(ctx context.Context) *replContexts {
+func (r *repl) newInterruptContexts(ctx context.Context) *interruptContexts {
 	wait, endWait := context.WithCancelCause(ctx)
 	work, endWork := context.WithCancelCause(wait)
 	release := func() {}
 	if r.interactive { // in a script, Ctrl-C ends the whole command
 		release = r.io.OnInterrupt(func() {
-			if work.Err() != nil {
+			if work.Err() != nil { // the second Ctrl-C
 				endWait(cmdline.ErrInterrupted)
 			}
 			endWork(cmdline.ErrInterrupted)
 		})
 	}
-	return &replContexts{work, wait, func() {
+	return &interruptContexts{work: work, wait: wait, end: func() {
 		release()
 		endWork(context.Canceled)
 		endWait(context.Canceled)
@@ -65,22 +65,23 @@ func (r *repl) reportSlowCall() (answered func()) {
 }
 
 // runCell runs a cell and shows its outcome.
-func (r *repl) runCell(ctx context.Context, p *replContexts, text string) error {
-	src, id := work.Source{Name: "cell", Text: text, Engine: r.engine}, tasks.NewID()
-	info, err := r.submitCell(p, src, id)
-	var failure *tasks.TaskError
+func (r *repl) runCell(ctx context.Context, contexts *interruptContexts, text string) error {
+	src := work.Source{Name: "cell", Text: text, Engine: r.engine}
+	id := tasks.NewID()
+	info, err := r.submitCell(contexts, src, id)
 	switch {
 	case err == nil && info.Err() == nil:
 		r.printValue(info)
 		return nil
-	case err == nil:
+	case err == nil: // the task has failed
 		err = info.Err()
 		// Remove a task that has not compiled, so that no later retry runs it.
-		assist.RemoveTypo(p.wait, r.io, r.conn.Client, id, err)
-	case ctx.Err() != nil, p.work.Err() != nil:
-		return r.interrupted(ctx, p, id)
+		assist.RemoveTypo(contexts.wait, r.io, r.conn.Client, id, err)
+	case ctx.Err() != nil, contexts.work.Err() != nil:
+		return r.handleInterrupt(ctx, contexts, id)
 	}
-	if !errors.As(err, &failure) {
+	failure, ok := errors.AsType[*tasks.TaskError](err)
+	if !ok {
 		return err
 	}
 	if errors.Is(failure, tasks.ErrCancelled) && r.interactive {
@@ -92,46 +93,47 @@ func (r *repl) runCell(ctx context.Context, p *replContexts, text string) error 
 }
 
 // submitCell checks and submits a cell, and follows the task to its end.
-func (r *repl) submitCell(p *replContexts, src work.Source, id string) (*tasks.Info, error) {
+func (r *repl) submitCell(contexts *interruptContexts, src work.Source, id string) (*tasks.Info, error) {
 	answered := r.reportSlowCall()
 	defer answered()
-	if err := src.CheckIn(p.work, r.conn, r.ns.Name()); err != nil {
+	if err := src.CheckIn(contexts.work, r.conn, r.ns.Name()); err != nil {
 		return nil, err
 	}
-	if _, err := r.conn.Submit(taskopts.Awaited(p.work), tasks.Task{ID: id, Namespace: r.ns.Name(), Source: src.Text, Engine: src.Engine, Timeout: r.timeout}); err != nil {
+	if _, err := r.conn.Submit(taskopts.Awaited(contexts.work), tasks.Task{ID: id, Namespace: r.ns.Name(), Source: src.Text, Engine: src.Engine, Timeout: r.timeout}); err != nil {
 		return nil, err
 	}
-	stop := context.AfterFunc(p.work, func() { _, _ = r.conn.Cancel(p.wait, id) }) // Watch reports the outcome
+	stop := context.AfterFunc(contexts.work, func() { _, _ = r.conn.Cancel(contexts.wait, id) }) // Watch reports the outcome
 	defer stop()
 	out := console.NewOutput(r.io)
-	for e, err := range r.conn.Watch(p.wait, id) {
+	for event, err := range r.conn.Watch(contexts.wait, id) {
 		answered()
 		switch {
 		case err != nil:
 			return nil, err
-		case e.Output != nil:
-			out.Add(e.Output)
-		case e.Task != nil:
-			out.Finish(e.Task)
+		case event.Output != nil:
+			out.Add(event.Output)
+		case event.Task != nil: // the task has ended
+			out.Finish(event.Task)
 			out.EndLines() // the prompt begins on a new line
-			return e.Task, nil
+			return event.Task, nil
 		}
 	}
 	return nil, fmt.Errorf("%w: the connection ended before task %s; \"farm task wait\" waits for it", tasks.ErrUnavailable, id)
 }
 
-// interrupted handles the end of the waiting for a cell after Ctrl-C.
-func (r *repl) interrupted(ctx context.Context, p *replContexts, id string) error {
+// handleInterrupt tells the user what has become of the task of an interrupted cell, and cancels
+// the task if nothing else has done so. ctx is the context of the whole farm command.
+func (r *repl) handleInterrupt(ctx context.Context, contexts *interruptContexts, id string) error {
 	switch {
 	case ctx.Err() != nil:
 		if work.CancelInterrupted(ctx, r.conn, id) {
 			r.io.Message("cancelled task %s", id)
 		}
 		return context.Cause(ctx)
-	case p.wait.Err() != nil:
+	case contexts.wait.Err() != nil: // the second Ctrl-C
 		r.io.Message("stopped waiting; \"farm task wait %s\" continues to wait", id)
 	default: // the check or the submission has no answer yet
-		work.CancelInterrupted(p.work, r.conn, id)
+		work.CancelInterrupted(contexts.work, r.conn, id)
 		r.io.Message("cancelled")
 	}
 	return cmdline.ErrSilent
@@ -146,7 +148,7 @@ func (r *repl) printValue(info *tasks.Info) {
 	case info.Value == nil: // the cell has no value
 	case !r.interactive:
 		fmt.Fprintf(r.io.Out, "%s\n", text)
-	case r.io.Color:
+	case r.io.Color: // the type is dim
 		fmt.Fprintf(r.io.Out, "%s  \x1b[2m%s\x1b[0m\n", r.io.JSONText(text), info.Type)
 	default:
 		fmt.Fprintf(r.io.Out, "%s  %s\n", r.io.JSONText(text), info.Type)
@@ -154,10 +156,10 @@ func (r *repl) printValue(info *tasks.Info) {
 }
 
 // failureText describes the failure of a cell, with a mark below its position in the source.
-func (r *repl) failureText(ctx context.Context, text string, e *tasks.TaskError) string {
+func (r *repl) failureText(ctx context.Context, text string, failure *tasks.TaskError) string {
 	ctx, cancel := context.WithTimeout(ctx, namesTimeout)
 	defer cancel()
-	return r.assistant.Failure(ctx, e, text)
+	return r.assistant.Failure(ctx, failure, text)
 }
 
 // namesTimeout limits the time for reading names for a completion or message.
@@ -165,9 +167,10 @@ const namesTimeout = time.Second
 
 // complete returns the proposals for head, the line before the cursor, and the position at
 // which they begin.
-func (r *repl) complete(ctx context.Context, head string) (start int, found []string) {
-	before, code := r.entry.text, head
+func (r *repl) complete(ctx context.Context, head string) (start int, candidates []string) {
+	before, code := r.cell.text, head
 	if before == "" && strings.HasPrefix(head, ":") {
+		// In a command of the prompt, complete its name, or its argument as code.
 		var hasArgument bool
 		_, code, hasArgument = strings.Cut(head, " ")
 		if !hasArgument {
@@ -176,9 +179,10 @@ func (r *repl) complete(ctx context.Context, head string) (start int, found []st
 	}
 	ctx, cancel := context.WithTimeout(ctx, namesTimeout)
 	defer cancel()
-	c := r.assistant.Complete(ctx, before+code, len(before+code))
-	for _, m := range c.Matches {
-		found = append(found, m.Text)
+	completion := r.assistant.Complete(ctx, before+code, len(before+code))
+	for _, m := range completion.Matches {
+		candidates = append(candidates, m.Text)
 	}
-	return len(head) - (c.End - c.Start), found
+	replacedLen := completion.End - completion.Start // the replaced text ends at the cursor
+	return len(head) - replacedLen, candidates
 }

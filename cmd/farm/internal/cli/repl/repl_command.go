@@ -31,23 +31,25 @@ var replCommands = []struct {
 	{name: ":quit", does: "leave, like Ctrl-D", run: func(*repl, context.Context, string) error { return errQuit }},
 }
 
-// command runs a command. The user can shorten its name.
-func (r *repl) command(ctx context.Context, text string) error {
+// runCommand runs a command. The user can shorten its name.
+func (r *repl) runCommand(ctx context.Context, text string) error {
 	name, arg, _ := strings.Cut(text, " ")
 	arg = strings.TrimSpace(arg)
 	if name == ":help" || name == ":h" || name == ":" || name == ":?" {
 		r.help()
 		return nil
 	}
-	for _, c := range replCommands {
-		if !strings.HasPrefix(c.name, name) {
+	for _, cmd := range replCommands {
+		if !strings.HasPrefix(cmd.name, name) {
 			continue
 		}
-		if (arg == "") != (c.arg == "") { // the argument is missing, or unwanted
-			return usage.Errorf("usage: %s", strings.TrimSpace(c.name+" "+c.arg))
+		hasArg, needsArg := arg != "", cmd.arg != ""
+		if hasArg != needsArg {
+			return usage.Errorf("usage: %s", strings.TrimSpace(cmd.name+" "+cmd.arg))
 		}
-		defer r.reportSlowCall()()
-		err := c.run(r, ctx, arg)
+		answered := r.reportSlowCall()
+		defer answered()
+		err := cmd.run(r, ctx, arg)
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
@@ -80,9 +82,10 @@ the running cell or discards the typed one. Ctrl-D leaves.
 	}
 }
 
-// show returns the description of the namespace. A namespace that does not exist is empty.
-func (r *repl) show(ctx context.Context) (*tasks.NamespaceInfo, error) {
-	defer r.reportSlowCall()()
+// namespaceInfo returns the description of the namespace. A namespace that does not exist is empty.
+func (r *repl) namespaceInfo(ctx context.Context) (*tasks.NamespaceInfo, error) {
+	answered := r.reportSlowCall()
+	defer answered()
 	info, err := r.ns.Show(ctx)
 	if errors.Is(err, tasks.ErrNotFound) {
 		return &tasks.NamespaceInfo{Name: r.ns.Name()}, nil
@@ -91,7 +94,7 @@ func (r *repl) show(ctx context.Context) (*tasks.NamespaceInfo, error) {
 }
 
 func (r *repl) vars(ctx context.Context, _ string) error {
-	info, err := r.show(ctx)
+	info, err := r.namespaceInfo(ctx)
 	if err != nil {
 		return err
 	}
@@ -100,7 +103,7 @@ func (r *repl) vars(ctx context.Context, _ string) error {
 }
 
 func (r *repl) decls(ctx context.Context, _ string) error {
-	info, err := r.show(ctx)
+	info, err := r.namespaceInfo(ctx)
 	if err != nil {
 		return err
 	}
@@ -111,42 +114,42 @@ func (r *repl) decls(ctx context.Context, _ string) error {
 }
 
 func (r *repl) typeOf(ctx context.Context, name string) error {
-	if _, err := r.show(ctx); err != nil { // without a farm, the assistant would answer from its cache
+	if _, err := r.namespaceInfo(ctx); err != nil { // without a farm, the assistant would answer from its cache
 		return err
 	}
-	what, found := r.assistant.Inspect(ctx, name, len(name))
+	inspection, found := r.assistant.Inspect(ctx, name, len(name))
 	if _, err := parser.ParseExpr(name); err != nil || !found {
 		return fmt.Errorf("%w: the namespace has no name %s", tasks.ErrNotFound, name)
 	}
-	fmt.Fprintln(r.io.Out, what.Declaration)
+	fmt.Fprintln(r.io.Out, inspection.Declaration)
 	return nil
 }
 
-// undo restores the previous version. The restore creates a new version, so undone
+// undo restores the previous version. The restore creates a new version, so r.undone
 // remembers which version each undo restored, and the next undo goes further back.
 func (r *repl) undo(ctx context.Context, _ string) error {
-	info, err := r.show(ctx)
+	info, err := r.namespaceInfo(ctx)
 	if err != nil {
 		return err
 	}
-	from := info.Version
-	for of, ok := r.undone[from]; ok; of, ok = r.undone[from] {
-		from = of
+	version := info.Version
+	for r.undone[version] != 0 { // versions begin at 1
+		version = r.undone[version]
 	}
-	if from <= 1 { // version 1 has no predecessor
+	if version <= 1 { // version 1 has no predecessor
 		return fmt.Errorf("%w: there is nothing to undo", tasks.ErrNotFound)
 	}
-	if err := r.ns.Restore(r.io.WithWarnings(ctx), from-1); err != nil {
+	if err := r.ns.Restore(r.io.WithWarnings(ctx), version-1); err != nil {
 		return err
 	}
-	after, err := r.show(ctx)
+	after, err := r.namespaceInfo(ctx)
 	if err != nil {
 		return err
 	}
 	if after.Version == info.Version+1 { // no other change happened in between
-		r.undone[after.Version] = from - 1
+		r.undone[after.Version] = version - 1
 	}
-	r.io.Message("restored version %d as version %d", from-1, after.Version)
+	r.io.Message("restored version %d as version %d", version-1, after.Version)
 	return nil
 }
 

@@ -24,7 +24,7 @@ func TestEntry(t *testing.T) {
 		{"paste", []string{"^type A []B", "^", "^type B []A", "^", "", "1"}, []string{"type A []B\n\ntype B []A\n\n\n", "1\n"}, nil},
 		{"paste and type", []string{"^func f() {", "^", "}"}, []string{"func f() {\n\n}\n"}, nil},
 	} {
-		var typed, script entry
+		var typed, script cellBuffer
 		var cells, scripted []string
 		for _, line := range x.lines {
 			text, pasted := strings.CutPrefix(line, "^")
