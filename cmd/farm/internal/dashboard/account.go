@@ -13,18 +13,18 @@ import (
 
 // account holds everything that the browsers of one token share. Tokens share nothing.
 type account struct {
-	ctx     context.Context // ends with the last login
-	close   context.CancelFunc
-	client  *tasks.Client
-	refused func() bool // asks the farm whether the token has expired or was revoked
-	rights  permissions
-	answers answerCache
-	tails   tailSet        // the live output of running tasks
-	notices recent[notice] // the outcomes of actions
-	typos   recent[typo]   // cells that did not compile, and whose tasks are removed
-	bulks   recent[*bulkChange]
-	counts  recent[tasks.MatchCount] // counts that the user can continue
-	working chan struct{}            // has one element for each running bulkChange
+	ctx            context.Context // ends with the last login
+	close          context.CancelFunc
+	client         *tasks.Client
+	isTokenRefused func() bool // asks the farm whether the token has expired or was revoked
+	rights         permissions
+	answers        answerCache
+	tails          tailSet        // the live output of running tasks
+	notices        recent[notice] // the outcomes of actions
+	typos          recent[typo]   // cells that did not compile, and whose tasks are removed
+	bulkChanges    recent[*bulkChange]
+	counts         recent[tasks.MatchCount] // counts that the user can continue
+	bulkSlots      chan struct{}            // has one element for each running bulkChange
 }
 
 // permissions selects the controls that pages offer. The farm itself checks each request.
@@ -36,27 +36,32 @@ type permissions struct {
 	Manage    bool // drain workers
 }
 
-// newAccount asks the farm for the rights of a client. The account ends with lifetime.
+// allowStale is the argument of Client.PeekStatus with which the connected node answers, even
+// without a leader.
+const allowStale = true
+
+// newAccount asks the farm for the rights of a client. ctx limits only that request, and the
+// account ends with lifetime.
 func newAccount(ctx, lifetime context.Context, c *tasks.Client) (*account, error) {
-	// With true, the connected node answers even without a leader.
-	status, err := c.PeekStatus(ctx, true)
+	status, err := c.PeekStatus(ctx, allowStale)
 	if err != nil {
 		return nil, err
 	}
 	if t := status.Security.Token; t != nil && t.Role == tasks.RoleCall {
 		return nil, fmt.Errorf("%w: token %s has the role call, which cannot read the pages", tasks.ErrDenied, t.ID)
 	}
-	a := &account{client: c, rights: permissionsOf(status.Security.Token), working: make(chan struct{}, MaxBulkChanges)}
+	a := &account{client: c, rights: permissionsOf(status.Security.Token), bulkSlots: make(chan struct{}, MaxBulkChanges)}
 	a.ctx, a.close = context.WithCancel(lifetime)
-	a.refused = func() bool {
+	a.isTokenRefused = func() bool {
 		ctx, cancel := context.WithTimeout(a.ctx, loadTimeout)
 		defer cancel()
-		_, err := c.PeekStatus(ctx, true)
+		_, err := c.PeekStatus(ctx, allowStale)
 		return errors.Is(err, tasks.ErrDenied)
 	}
 	return a, nil
 }
 
+// permissionsOf returns the permissions of a token, which is nil in an open farm.
 func permissionsOf(t *tasks.TokenInfo) permissions {
 	if t == nil {
 		return permissions{Run: true, Configure: true, Manage: true}
@@ -73,7 +78,7 @@ type recent[T any] struct {
 	mu     sync.Mutex
 	ids    [maxRecent]string
 	values [maxRecent]T
-	next   int
+	next   int // the index that add overwrites; the arrays are ring buffers
 }
 
 func (r *recent[T]) add(value T) (id string) {

@@ -31,7 +31,7 @@ const (
 
 // bulkVerb is a change that applies to all tasks of a filter.
 type bulkVerb struct {
-	Label, Past, Effect string
+	Label, Past, Effect string        // for pages: the verb, its participle, and a sentence on its effect
 	states              []tasks.State // the first one is the default
 	HasCautions         bool          // the verb itself leaves out the tasks with cautions
 	apply               func(*tasks.Client, context.Context, tasks.Filter) iter.Seq2[string, error]
@@ -48,7 +48,7 @@ var bulkVerbs = []bulkVerb{
 
 func (b bulkVerb) name() string { return strings.ToLower(b.Label) }
 
-// bulkLinks returns the changes that suit a filter.
+// bulkLinks returns a link to the page "confirm" for each verb that suits the state of a filter.
 func bulkLinks(form filterForm) (links []anchor) {
 	for _, verb := range bulkVerbs {
 		state := tasks.State(form["state"])
@@ -56,7 +56,8 @@ func bulkLinks(form filterForm) (links []anchor) {
 			state = verb.states[0]
 		}
 		if slices.Contains(verb.states, state) {
-			links = append(links, anchor{fmt.Sprintf("%s all %s…", verb.Label, state), address(form.With("state", state).At("confirm"), "verb", verb.name())})
+			confirm := address(form.With("state", state).At("confirm"), "verb", verb.name())
+			links = append(links, anchor{Text: fmt.Sprintf("%s all %s…", verb.Label, state), Address: confirm})
 		}
 	}
 	return links
@@ -65,22 +66,24 @@ func bulkLinks(form filterForm) (links []anchor) {
 // bulkRequest is a verb with its tasks.
 type bulkRequest struct {
 	Verb   bulkVerb
-	Form   filterForm
-	filter tasks.Filter
+	Form   filterForm   // as the user has typed it
+	filter tasks.Filter // parsed from Form
 }
 
+// bulkRequest parses the verb and the filter of the visit. Ages, such as 2h, count back from now.
 func (v *visit) bulkRequest(now time.Time) (r bulkRequest, err error) {
 	r.Form = newFilterForm(v.args)
 	if r.filter, err = r.Form.parse(now); err != nil {
 		return r, err
 	}
-	for _, r.Verb = range bulkVerbs {
-		if r.Verb.name() == v.arg("verb") && slices.Contains(r.Verb.states, r.filter.State) {
-			if r.Verb.HasCautions {
+	for _, verb := range bulkVerbs {
+		r.Verb = verb
+		if verb.name() == v.arg("verb") && slices.Contains(verb.states, r.filter.State) {
+			if verb.HasCautions {
 				r.filter.Accept = v.args["accept"]
 			} else if r.filter.State == tasks.Failed {
-				// Unheard leaves out the failed calls whose callers know of the failure, because
-				// their IDs could run again after a removal.
+				// A removal takes only the failed tasks for which no caller has waited (Unheard).
+				// The ID of a call whose caller knows of the failure could otherwise run again.
 				r.filter.State = tasks.Unheard
 			}
 			return r, nil
@@ -89,9 +92,9 @@ func (v *visit) bulkRequest(now time.Time) (r bulkRequest, err error) {
 	return r, fmt.Errorf("%w: %.40q does not apply to tasks in the state %q", tasks.ErrInvalid, v.arg("verb"), r.filter.State)
 }
 
-// freeze ends the filter's range of times now, so that the change spares tasks that arrive after
-// the user has seen the count.
-func (r *bulkRequest) freeze(now time.Time) {
+// freezeTimeRange ends the filter's range of times now, so that the change spares tasks that arrive
+// after the user has seen the count.
+func (r *bulkRequest) freezeTimeRange(now time.Time) {
 	if r.filter.Until.IsZero() || r.filter.Until.After(now) {
 		r.filter.Until = now
 	}
@@ -101,7 +104,9 @@ func (r *bulkRequest) freeze(now time.Time) {
 	}
 }
 
-func (r *bulkRequest) at(page string) string { return address(r.Form.At(page), "verb", r.Verb.name()) }
+func (r *bulkRequest) addressOf(page string) string {
+	return address(r.Form.At(page), "verb", r.Verb.name())
+}
 
 func (r *bulkRequest) command() string {
 	flags := r.Form.With("state", r.filter.State).flags()
@@ -113,44 +118,46 @@ func (r *bulkRequest) command() string {
 
 type confirmData struct {
 	bulkRequest
-	Count           *tasks.MatchCount
-	Cautions        []string // that the user can accept
-	Timers          int      // of objects, among the queued tasks
-	Rough           bool     // the count can be some seconds old
-	Start, Continue string   // addresses
+	Count    *tasks.MatchCount
+	Cautions []string // the codes that the user can accept
+	Timers   int      // number of timers of objects among the queued tasks
+	Rough    bool     // the count can be some seconds old
+	Start    string   // address of the action that starts the change
+	Continue string   // address that counts further; empty if the count is complete
 }
 
+// confirmPage counts the tasks of a bulk change, and asks the user to confirm it.
 func confirmPage(ctx context.Context, v *visit) (*screen, error) {
-	farm, err := v.client.Overview(ctx) // for the time of the farm, which can differ from this clock
+	overview, err := v.client.Overview(ctx) // for the time of the farm, which can differ from this clock
 	if err != nil {
 		return nil, err
 	}
-	r, err := v.bulkRequest(farm.Time)
+	request, err := v.bulkRequest(overview.Time)
 	if err != nil {
 		return nil, err
 	}
-	d := confirmData{bulkRequest: r, Cautions: caution.Acceptable()}
-	r.freeze(farm.Time)
+	data := confirmData{bulkRequest: request, Cautions: caution.Acceptable()}
+	request.freezeTimeRange(overview.Time)
 	// A long count takes several requests. before has the part that is already counted.
 	before := v.counts.get(v.arg("counted"))
-	if d.Count, err = v.client.Count(ctx, r.filter, before.Next); err != nil {
+	if data.Count, err = v.client.Count(ctx, request.filter, before.Next); err != nil {
 		return nil, err
 	}
-	if r.filter.State == tasks.Queued && r.filter.ErrorText == "" {
-		if err := d.recount(ctx, v.client, r.filter); err != nil {
+	if request.filter.State == tasks.Queued && request.filter.ErrorText == "" {
+		if err := data.recount(ctx, v.client, request.filter); err != nil {
 			return nil, err
 		}
 	}
-	if d.Timers, err = queuedTimers(ctx, v.client, r.filter); err != nil {
+	if data.Timers, err = queuedTimers(ctx, v.client, request.filter); err != nil {
 		return nil, err
 	}
-	d.Count.Tasks += before.Tasks
-	d.Count.Examined += before.Examined
-	d.Start = address(r.at("change-start"), "expected", d.Count.Tasks)
-	if d.Count.Next != "" {
-		d.Continue = address(r.at("confirm"), "counted", v.counts.add(*d.Count))
+	data.Count.Tasks += before.Tasks
+	data.Count.Examined += before.Examined
+	data.Start = address(request.addressOf("change-start"), "expected", data.Count.Tasks)
+	if data.Count.Next != "" {
+		data.Continue = address(request.addressOf("confirm"), "counted", v.counts.add(*data.Count))
 	}
-	return &screen{Title: r.Verb.Label + " tasks", Command: r.command(), Data: d}, nil
+	return &screen{Title: request.Verb.Label + " tasks", Command: request.command(), Data: data}, nil
 }
 
 // queuedTimers counts the timers of objects that a filter of queued tasks selects.
@@ -191,47 +198,50 @@ type bulkChange struct {
 
 type bulkProgress struct {
 	Expected, Changed, Refused int
-	Refusals, Remarks          []string
+	Refusals, Remarks          []string // the first errors of single tasks; the warnings of the farm
 	Ended                      bool
 	LeftOut                    string // describes the tasks with cautions
 	Problem                    string // reason for an early end
 }
 
-func startChange(_ context.Context, v *visit) (next, done string, err error) {
-	b := &bulkChange{}
-	if b.bulkRequest, err = v.bulkRequest(time.Now()); err != nil {
+// startChange starts a bulk change in the background, and leads to the page with its progress.
+func startChange(_ context.Context, v *visit) (next, message string, err error) {
+	change := &bulkChange{}
+	if change.bulkRequest, err = v.bulkRequest(time.Now()); err != nil {
 		return "tasks", "", err
 	}
-	if b.progress.Expected, err = v.number("expected"); err != nil {
+	if change.progress.Expected, err = v.number("expected"); err != nil {
 		return "tasks", "", err
 	}
 	select {
-	case v.working <- struct{}{}:
+	case v.bulkSlots <- struct{}{}:
 	default:
-		return b.at("confirm"), "", fmt.Errorf("%w: %d changes are running; wait for one of them", tasks.ErrLimit, MaxBulkChanges)
+		return change.addressOf("confirm"), "", fmt.Errorf("%w: %d changes are running; wait for one of them", tasks.ErrLimit, MaxBulkChanges)
 	}
 	ctx, cancel := context.WithCancel(v.ctx)
-	b.stop = cancel
+	change.stop = cancel
 	go func() {
 		defer cancel()
-		for id, err := range b.Verb.apply(v.client, warning.To(ctx, b.note), b.filter) {
-			b.record(id, err, ctx.Err() != nil)
+		for id, err := range change.Verb.apply(v.client, warning.To(ctx, change.addRemark), change.filter) {
+			change.record(id, err, ctx.Err() != nil)
 		}
 		v.answers.clear()
-		<-v.working
-		b.mu.Lock()
-		defer b.mu.Unlock()
-		b.progress.Ended = true
+		<-v.bulkSlots
+		change.mu.Lock()
+		defer change.mu.Unlock()
+		change.progress.Ended = true
 	}()
-	return address("change", "id", v.bulks.add(b)), "", nil
+	return address("change", "id", v.bulkChanges.add(change)), "", nil
 }
 
-func (b *bulkChange) note(text string) {
+func (b *bulkChange) addRemark(text string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.progress.Remarks = append(b.progress.Remarks, text)
 }
 
+// record counts one result of bulkVerb.apply. stopped means that the context of the change has
+// ended.
 func (b *bulkChange) record(id string, err error, stopped bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -243,7 +253,7 @@ func (b *bulkChange) record(id string, err error, stopped bool) {
 		if p.Refused <= maxRefusals {
 			p.Refusals = append(p.Refusals, clip(err.Error(), maxMessage))
 		}
-	case errors.Is(err, tasks.ErrConflict):
+	case errors.Is(err, tasks.ErrConflict): // a retry has left out tasks with cautions
 		p.LeftOut = err.Error()
 	case stopped:
 		p.Problem = "You have stopped the change. Its last request may still have changed further tasks."
@@ -254,29 +264,29 @@ func (b *bulkChange) record(id string, err error, stopped bool) {
 
 var errNoChange = fmt.Errorf("%w: the dashboard no longer knows this change", tasks.ErrNotFound)
 
-func stopChange(_ context.Context, v *visit) (next, done string, err error) {
-	b := v.bulks.get(v.arg("id"))
-	if b == nil {
+func stopChange(_ context.Context, v *visit) (next, message string, err error) {
+	change := v.bulkChanges.get(v.arg("id"))
+	if change == nil {
 		return "tasks", "", errNoChange
 	}
-	b.stop()
+	change.stop()
 	return address("change", "id", v.arg("id")), "", nil
 }
 
 func changePage(_ context.Context, v *visit) (*screen, error) {
-	b := v.bulks.get(v.arg("id"))
-	if b == nil {
+	change := v.bulkChanges.get(v.arg("id"))
+	if change == nil {
 		return nil, errNoChange
 	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	s := &screen{Title: b.Verb.Label + " tasks", Command: b.command(), Data: struct {
+	change.mu.Lock()
+	defer change.mu.Unlock()
+	s := &screen{Title: change.Verb.Label + " tasks", Command: change.command(), Data: struct {
 		ID string
 		bulkRequest
 		bulkProgress
-	}{v.arg("id"), b.bulkRequest, b.progress}}
-	if !b.progress.Ended {
-		s.Every = quickPace
+	}{v.arg("id"), change.bulkRequest, change.progress}}
+	if !change.progress.Ended {
+		s.Every = quickRefresh
 	}
 	return s, nil
 }

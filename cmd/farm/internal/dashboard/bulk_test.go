@@ -28,11 +28,11 @@ func TestProgressAndStopOfAChange(t *testing.T) {
 	}
 	synctest.Test(t, func(t *testing.T) {
 		v := &visit{&login{account: emptyAccount(t)}, url.Values{"verb": {"retry"}, "state": {"failed"}, "expected": {"9"}}}
-		v.working = make(chan struct{}, 1)
+		v.bulkSlots = make(chan struct{}, 1)
 		expect := func(texts ...string) {
 			t.Helper()
 			synctest.Wait()
-			s, _ := pages["change"].open(t.Context(), v)
+			s, _ := pages["change"].loadScreen(t.Context(), v)
 			for _, want := range texts {
 				if page := string(must(render(s, "main"))(t)); !strings.Contains(page, want) {
 					t.Errorf("no %q in %s", want, page)

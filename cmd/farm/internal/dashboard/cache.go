@@ -9,8 +9,8 @@ import (
 const (
 	maxAnswers = 512 // answers that an account keeps
 
-	briefly = 1500 * time.Millisecond // lifetime of an answer about the present
-	forLong = time.Minute             // lifetime of an answer whose key contains its version
+	shortTTL = 1500 * time.Millisecond // lifetime of an answer about the present
+	longTTL  = time.Minute             // lifetime of an answer whose key contains its version
 )
 
 // answerCache lets the pages of a token share answers of the farm. The zero value is empty.
@@ -33,7 +33,7 @@ func cached[T any](ctx context.Context, a *account, key string, lifetime time.Du
 		go func() {
 			ctx, cancel := context.WithTimeout(a.ctx, loadTimeout) // the first caller can leave before the others
 			defer cancel()
-			answer.err = guarded(func() (err error) {
+			answer.err = catchPanic(func() (err error) {
 				answer.value, err = ask(ctx)
 				return err
 			})
@@ -41,8 +41,7 @@ func cached[T any](ctx context.Context, a *account, key string, lifetime time.Du
 				a.answers.remove(key, answer.ready)
 			} else {
 				ready := answer.ready // the timer must not keep a value that the cache has dropped
-				// Haste is 1, except in tests.
-				time.AfterFunc(lifetime/haste, func() { a.answers.remove(key, ready) })
+				time.AfterFunc(lifetime/speedup, func() { a.answers.remove(key, ready) })
 			}
 			close(answer.ready)
 		}()
@@ -56,6 +55,8 @@ func cached[T any](ctx context.Context, a *account, key string, lifetime time.Du
 	}
 }
 
+// reserve returns the answer for a key. If isNew is true, the caller must fill the answer and close
+// its channel. A full cache starts again empty.
 func (c *answerCache) reserve(key string) (answer *cachedAnswer, isNew bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -10,12 +10,12 @@ import (
 )
 
 func deploymentsPage(ctx context.Context, v *visit) (*screen, error) {
-	all, err := cached(ctx, v.account, "deployments", briefly, v.client.Deployments)
+	all, err := cached(ctx, v.account, "deployments", shortTTL, v.client.Deployments)
 	if err != nil {
 		return nil, err
 	}
-	list, err := pageOf(v, "deployments", all)
-	return &screen{Title: "Deployments", Command: "farm deployment list", Every: paceFor(len(all)), Data: list}, err
+	list, err := paginate(v, "deployments", all)
+	return &screen{Title: "Deployments", Command: "farm deployment list", Every: refreshFor(len(all)), Data: list}, err
 }
 
 // deploymentData is a deployment with all kept versions, the present one first.
@@ -27,24 +27,25 @@ type deploymentData struct {
 
 func deploymentPage(ctx context.Context, v *visit) (*screen, error) {
 	pattern := v.arg("pattern")
-	d, err := cached(ctx, v.account, address("deployment", "pattern", pattern), briefly, func(ctx context.Context) (*tasks.DeploymentInfo, error) {
+	deployment, err := cached(ctx, v.account, address("deployment", "pattern", pattern), shortTTL, func(ctx context.Context) (*tasks.DeploymentInfo, error) {
 		return v.client.Deployment(ctx, pattern)
 	})
 	if err != nil {
 		return nil, err
 	}
-	data := deploymentData{DeploymentInfo: d, Versions: append([]*tasks.DeploymentInfo{d}, d.Earlier...)}
-	data.Calls, err = cached(ctx, v.account, address("calls", "pattern", pattern), briefly, func(ctx context.Context) (*tasks.CallCounts, error) {
-		counts, err := v.client.CountCalls(ctx, d.Pattern)
-		return counts, optional(err)
+	data := deploymentData{DeploymentInfo: deployment, Versions: append([]*tasks.DeploymentInfo{deployment}, deployment.Earlier...)}
+	data.Calls, err = cached(ctx, v.account, address("calls", "pattern", pattern), shortTTL, func(ctx context.Context) (*tasks.CallCounts, error) {
+		counts, err := v.client.CountCalls(ctx, deployment.Pattern)
+		return counts, ignoreNotFound(err)
 	})
 	if err != nil {
 		return nil, err
 	}
-	return &screen{Title: "Deployment " + pattern, Command: command("deployment show", pattern), Every: paceFor(len(d.Methods)), Data: data}, nil
+	return &screen{Title: "Deployment " + pattern, Command: command("deployment show", pattern), Every: refreshFor(len(deployment.Methods)), Data: data}, nil
 }
 
-// settingLines returns what a version gives to each call.
+// settingLines returns the settings that a version of a deployment gives to each call, as rows for
+// its page.
 func settingLines(d *tasks.DeploymentInfo) []taskopts.Line {
 	lines := optionLines(&tasks.Task{Labels: d.Labels, CPUs: d.CPUs, Memory: d.Memory, Resources: d.Resources})
 	if d.Type != "" {

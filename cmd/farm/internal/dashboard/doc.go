@@ -13,6 +13,9 @@
 // that changes the farm and names the next page. routes.go lists both. All pages are in one folder
 // and all links are relative, so they work below any path.
 //
+// Each request of a signed-in browser is a visit. It embeds the login of that browser, which embeds
+// the account of its token, with the client and the cache that pages use.
+//
 // An open page requests its own address again as an event stream. The server renders the page at
 // intervals and sends it if it has changed. static/live.js merges it into the document.
 package dashboard

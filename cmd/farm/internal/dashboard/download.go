@@ -36,10 +36,10 @@ func (s *Server) serveDownload(w http.ResponseWriter, r *http.Request, d downloa
 		http.Error(w, err.Error(), statusOf(err))
 		return
 	}
-	defer func() { <-s.downloads }()
+	defer func() { <-s.downloadSlots }()
 	w.Header().Set("Content-Type", d.contentType)
 	w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": job.ID + d.extension}))
-	out := &pacedWriter{w: w}
+	out := &deadlineWriter{w: w}
 	buffered := bufio.NewWriter(out)
 	if err = d.write(ctx, v.client, job, buffered); err == nil {
 		err = buffered.Flush()
@@ -53,7 +53,8 @@ func (s *Server) serveDownload(w http.ResponseWriter, r *http.Request, d downloa
 	}
 }
 
-// beginDownload returns the job of a download, and takes an element of s.downloads.
+// beginDownload returns the job of a download, and waits for a slot in s.downloadSlots. After a
+// success, the caller must release that slot.
 func (s *Server) beginDownload(ctx context.Context, v *visit) (*tasks.Job, error) {
 	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
@@ -65,23 +66,24 @@ func (s *Server) beginDownload(ctx context.Context, v *visit) (*tasks.Job, error
 		return nil, fmt.Errorf("%w: job %s has not ended", tasks.ErrConflict, job.ID)
 	}
 	select {
-	case s.downloads <- struct{}{}:
+	case s.downloadSlots <- struct{}{}:
 		return job, nil
 	case <-ctx.Done():
 		return nil, fmt.Errorf("%w: the dashboard is busy with %d other downloads", tasks.ErrUnavailable, MaxDownloads)
 	}
 }
 
-// pacedWriter gives each write its own time, so that a download can take longer than a page.
-type pacedWriter struct {
+// deadlineWriter renews the write deadline before each write, so that a download can take longer
+// than a page.
+type deadlineWriter struct {
 	w     http.ResponseWriter
-	begun bool
+	begun bool // the status has been sent, so an error can no longer change it
 }
 
-func (p *pacedWriter) Write(b []byte) (int, error) {
-	p.begun = true
-	_ = http.NewResponseController(p.w).SetWriteDeadline(time.Now().Add(sendTimeout)) // not every ResponseWriter has deadlines
-	return p.w.Write(b)
+func (d *deadlineWriter) Write(b []byte) (int, error) {
+	d.begun = true
+	_ = http.NewResponseController(d.w).SetWriteDeadline(time.Now().Add(sendTimeout)) // not every ResponseWriter has deadlines
+	return d.w.Write(b)
 }
 
 // resultLine is an input with its outcome, as "farm job results --with-inputs" prints it.
@@ -101,20 +103,22 @@ type resultError struct {
 // of that result.
 const encodingCopies = 2
 
+// writeResults writes one line of JSON for each input of a job.
 func writeResults(ctx context.Context, c *tasks.Client, job *tasks.Job, w io.Writer) error {
 	var encoded bytes.Buffer
 	lines := json.NewEncoder(&encoded)
 	lines.SetEscapeHTML(false)
 	for r, err := range c.JobResultsWith(ctx, job.ID, tasks.ResultOptions{}) {
 		if err != nil {
-			return unlessAllSent(err)
+			return ignoreTrailingError(err)
 		}
 		line := resultLine{Input: r.Input, Result: r.Value}
 		if e := r.Error; e != nil {
-			line.Error = &resultError{e.Kind, e.Message, e.Stack}
+			line.Error = &resultError{Kind: e.Kind, Message: e.Message, Stack: e.Stack}
 		}
 		// headroom.Use refuses if the node lacks the memory for the encoding.
-		if refusal := headroom.Use(encodingCopies*int64(len(r.Value)), func() { err = lines.Encode(line) }); refusal != nil {
+		encode := func() { err = lines.Encode(line) }
+		if refusal := headroom.Use(encodingCopies*int64(len(r.Value)), encode); refusal != nil {
 			return fmt.Errorf("%w: %w", tasks.ErrLimit, refusal)
 		}
 		if err != nil {
@@ -127,20 +131,23 @@ func writeResults(ctx context.Context, c *tasks.Client, job *tasks.Job, w io.Wri
 	return nil
 }
 
-// unlessAllSent returns nil for the errors that follow a job's last result. ErrIncomplete needs no
-// report, because the job's page shows it. Neither does ErrFileConflict, because the archive has a
-// folder for files with the same name.
-func unlessAllSent(err error) error {
-	if errors.Is(err, tasks.ErrFileConflict) || errors.Is(err, tasks.ErrIncomplete) && !errors.Is(err, tasks.ErrNotFound) {
+// ignoreTrailingError returns nil for the errors that follow a job's last result. ErrIncomplete
+// needs no report, because the job's page shows it. Neither does ErrFileConflict, because the
+// archive has a folder for files with the same name.
+func ignoreTrailingError(err error) error {
+	isOnlyIncomplete := errors.Is(err, tasks.ErrIncomplete) && !errors.Is(err, tasks.ErrNotFound)
+	if isOnlyIncomplete || errors.Is(err, tasks.ErrFileConflict) {
 		return nil
 	}
 	return err
 }
 
+// writeFiles writes the created files of a job as a tar archive. The client passes each file to the
+// archive while it reads the results.
 func writeFiles(ctx context.Context, c *tasks.Client, job *tasks.Job, w io.Writer) error {
-	out := archive{tar.NewWriter(w), job.Finished.Truncate(time.Second)}
+	out := archive{Writer: tar.NewWriter(w), modified: job.Finished.Truncate(time.Second)}
 	for _, err := range c.JobResultsWith(ctx, job.ID, tasks.ResultOptions{EachFile: out}) {
-		if err := unlessAllSent(err); err != nil {
+		if err := ignoreTrailingError(err); err != nil {
 			return err
 		}
 	}

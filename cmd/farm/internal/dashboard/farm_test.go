@@ -31,7 +31,7 @@ var atExit []func()
 func TestMain(m *testing.M) {
 	flag.Parse()
 	if flag.Lookup("test.bench").Value.String() == "" {
-		haste = 5
+		speedup = 5
 	}
 	m.Run()
 	for _, stop := range slices.Backward(atExit) {
@@ -95,7 +95,7 @@ func sharedFarm(t testing.TB) *sampleFarm {
 	f.Client = must(tasks.Options{Token: f.nodes.Token(), Timeout: patience}.Dial(ctx, f.nodes.Addrs()...))(t)
 	web := httptest.NewUnstartedServer(nil)
 	f.pages = New(ctx, Setup{URL: &url.URL{Scheme: "http", Host: web.Listener.Addr().String(), Path: "farm"}, Nodes: f.nodes.Addrs()})
-	f.home, web.Config.Handler = f.pages.public.String(), f.pages
+	f.home, web.Config.Handler = f.pages.publicURL.String(), f.pages
 	web.Start()
 	atExit = append(atExit, web.Close, cancel, func() { f.Close() })
 	go f.Serve(ctx, f.handlers(), tasks.WorkerOptions{Name: "app-1", Slots: 8})

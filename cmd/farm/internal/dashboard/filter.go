@@ -13,6 +13,9 @@ import (
 	"farm/tasks"
 )
 
+// This file has the form that filters tasks. Its values travel in the addresses of pages, become a
+// tasks.Filter for the farm, and appear as the flags of the equivalent command line.
+
 var taskStates = []tasks.State{tasks.Queued, tasks.Running, tasks.Retrying, tasks.Succeeded, tasks.Failed, tasks.Unheard, tasks.Unconfirmed, tasks.Cancelled}
 
 // filterField is an input of the filter. Name is also the flag of "farm task list".
@@ -61,7 +64,8 @@ func (f filterForm) At(page string) string {
 func (f filterForm) Fields(visible bool) (fields []filterField) {
 	for i, field := range filterFields {
 		field.Value = f[field.Name]
-		if visible == (i < commonFields || field.Value != "") {
+		isVisible := i < commonFields || field.Value != ""
+		if isVisible == visible {
 			fields = append(fields, field)
 		}
 	}
@@ -77,6 +81,7 @@ func (f filterForm) flags() (flags []string) {
 	return flags
 }
 
+// parse converts the form to a filter. Ages, such as 2h, count back from now.
 func (f filterForm) parse(now time.Time) (filter tasks.Filter, err error) {
 	filter = tasks.Filter{
 		State: tasks.State(f["state"]), ErrorText: f["error"], Queue: f["queue"], Handler: f["handler"], Method: f["method"], Namespace: f["ns"], Job: f["job"],

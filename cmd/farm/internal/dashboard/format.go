@@ -17,6 +17,9 @@ import (
 	"farm/tasks"
 )
 
+// This file formats values for pages. The templates call most of these functions, under the names
+// that templateOf gives them.
+
 // Sizes at which pages cut text, in bytes. Each cut is visible.
 const (
 	maxLine    = 160      // a cell of a table
@@ -57,6 +60,8 @@ func count(n any) string { return present.Count(n) }
 // plural returns an integer with a regular noun: "1 task", "2 tasks".
 func plural(n any, noun string) string { return present.Plural(n, noun) }
 
+// shortNumber formats a number with four significant digits, or as a whole number with commas from
+// a thousand to a billion.
 func shortNumber(v float64) string {
 	if size := math.Abs(v); size >= 1000 && size < 1e9 {
 		return count(int64(math.Round(v)))
@@ -119,6 +124,7 @@ func ago(t time.Time) string {
 	return "now"
 }
 
+// stamp formats a time as RFC 3339 in UTC, with milliseconds.
 func stamp(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z") }
 
 // clip cuts text after at most limit bytes, and marks the cut.
@@ -150,8 +156,8 @@ func labelTexts(labels map[string]string) (texts []string) {
 	return texts
 }
 
-// optionLines returns the options of a task, which can be nil, except for those with the given
-// nouns.
+// optionLines returns the options of a task, which can be nil, as rows with capitalised names. It
+// leaves out the options that except names.
 func optionLines(t *tasks.Task, except ...string) []taskopts.Line {
 	lines := taskopts.Of(t).Lines(except...)
 	for i, l := range lines {
@@ -162,8 +168,8 @@ func optionLines(t *tasks.Task, except ...string) []taskopts.Line {
 
 // sentence turns a message of farm into a sentence.
 func sentence(message string) string {
-	_, first := utf8.DecodeRuneInString(message)
-	return strings.ToUpper(message[:first]) + message[first:] + "."
+	_, size := utf8.DecodeRuneInString(message)
+	return strings.ToUpper(message[:size]) + message[size:] + "."
 }
 
 func last(list []string) string { return list[len(list)-1] }

@@ -22,13 +22,13 @@ type taskOutput struct {
 // outputOfJob returns the output of some running tasks, and of the latest failed and succeeded
 // ones. It leaves out the tasks that have printed nothing.
 func (v *visit) outputOfJob(ctx context.Context, j *tasks.Job) (all []taskOutput, err error) {
-	states := []tasks.State{tasks.Running, tasks.Failed, tasks.Succeeded}
-	if j.Running == 0 {
-		states = states[1:]
+	states := []tasks.State{tasks.Failed, tasks.Succeeded}
+	if j.Running != 0 {
+		states = []tasks.State{tasks.Running, tasks.Failed, tasks.Succeeded}
 	}
 	for _, state := range states {
 		key := address("latest", "job", j.ID, "state", state)
-		page, err := cached(ctx, v.account, key, briefly, func(ctx context.Context) (*tasks.TaskPage, error) {
+		page, err := cached(ctx, v.account, key, shortTTL, func(ctx context.Context) (*tasks.TaskPage, error) {
 			return v.client.Search(ctx, tasks.Filter{Job: j.ID, State: state, Limit: outputTasks}, "")
 		})
 		if err != nil {
@@ -56,14 +56,14 @@ func (v *visit) outputOf(ctx context.Context, listed *tasks.Info) (taskOutput, e
 		return o, nil
 	}
 	key := address("output", "id", listed.ID, "at", listed.Finished.UnixNano())
-	return cached(ctx, v.account, key, forLong, func(ctx context.Context) (taskOutput, error) {
+	return cached(ctx, v.account, key, longTTL, func(ctx context.Context) (taskOutput, error) {
 		// The client calls refuseLarge with the size of the result before it reads it.
 		t, err := v.client.Get(memory.ForResults(ctx, refuseLarge), listed.ID)
 		switch {
 		case errors.Is(err, tasks.ErrLimit):
 			o.TooLarge = true
 		case err != nil:
-			return o, optional(err)
+			return o, ignoreNotFound(err)
 		default:
 			o.Stdout, o.Stderr = clip(t.Stdout, maxMessage), clip(t.Stderr, maxMessage)
 		}

@@ -12,6 +12,9 @@ import (
 	"farm/tasks"
 )
 
+// This file has the list of jobs, the page of one job, and its actions. A stage is a job of a
+// pipeline, which waits for earlier jobs. A fold combines the results of a job into a total.
+
 const (
 	maxJobs      = 1000 // newest jobs in the list
 	chartResults = 1000 // results of a job that a page reads and draws
@@ -21,8 +24,8 @@ const (
 // jobRow is a job with its progress, in inputs or else in tasks.
 type jobRow struct {
 	*tasks.Job
-	Unit          string
-	Complete, All uint64
+	Unit          string // "input" or "task"
+	Complete, All uint64 // in that unit
 	Elapsed       time.Duration
 	Speed         string // units per second; empty if it is not known
 }
@@ -49,8 +52,10 @@ func (r jobRow) Runs() string { return firstLine(cmp.Or(r.Command, r.Call)) }
 // continue as "stuck". A stage of a pipeline that only lacks the results of earlier jobs shows as
 // "skipped".
 func (r jobRow) Look() string {
-	switch hasEnded := !r.Finished.IsZero(); {
-	case hasEnded && r.Skipped > 0 && r.FailedTasks() == 0 && r.Disturbed == "":
+	hasEnded := !r.Finished.IsZero()
+	isTotalWrong := r.Disturbed != ""
+	switch {
+	case hasEnded && r.Skipped > 0 && r.FailedTasks() == 0 && !isTotalWrong:
 		return "skipped"
 	case r.Stopped != "" && r.State == "cancelled":
 		return "failed"
@@ -70,7 +75,7 @@ type earlierJob struct {
 func (r jobRow) EarlierJobs() (jobs []earlierJob) {
 	add := func(use string, ids []string) {
 		for _, id := range ids {
-			jobs = append(jobs, earlierJob{use, id})
+			jobs = append(jobs, earlierJob{Use: use, ID: id})
 		}
 	}
 	from, fromAll, after := r.Earlier()
@@ -97,7 +102,7 @@ const overviewJobs = 10
 // unfinishedJobs returns the newest jobs that have not ended. more reports that there are others.
 func unfinishedJobs(ctx context.Context, v *visit) (rows []jobRow, more bool, err error) {
 	for _, state := range []string{"running", "open"} {
-		jobs, err := cached(ctx, v.account, "newest "+state, briefly, func(ctx context.Context) ([]*tasks.Job, error) {
+		jobs, err := cached(ctx, v.account, "newest "+state, shortTTL, func(ctx context.Context) ([]*tasks.Job, error) {
 			return v.client.Jobs(ctx, tasks.JobFilter{State: state, Limit: overviewJobs + 1})
 		})
 		if err != nil {
@@ -149,7 +154,7 @@ type jobListData struct {
 func jobsPage(ctx context.Context, v *visit) (*screen, error) {
 	d := &jobListData{State: v.arg("state"), States: []string{"open", "running", "succeeded", "failed", "cancelled"}}
 	here := address("jobs", "state", d.State)
-	jobs, err := cached(ctx, v.account, here, briefly, func(ctx context.Context) ([]*tasks.Job, error) {
+	jobs, err := cached(ctx, v.account, here, shortTTL, func(ctx context.Context) ([]*tasks.Job, error) {
 		return v.client.Jobs(ctx, tasks.JobFilter{State: d.State, Limit: maxJobs})
 	})
 	if err != nil {
@@ -160,8 +165,8 @@ func jobsPage(ctx context.Context, v *visit) (*screen, error) {
 		rows[i] = newJobRow(j, time.Now())
 	}
 	d.More = len(jobs) == maxJobs
-	d.List, err = pageOf(v, here, inStageOrder(rows))
-	return &screen{Title: "Jobs", Command: command("job list", filterForm{"state": d.State}.flags()...), Every: paceFor(len(jobs)), Data: d}, err
+	d.List, err = paginate(v, here, inStageOrder(rows))
+	return &screen{Title: "Jobs", Command: command("job list", filterForm{"state": d.State}.flags()...), Every: refreshFor(len(jobs)), Data: d}, err
 }
 
 type jobData struct {
@@ -186,53 +191,60 @@ func jobPage(ctx context.Context, v *visit) (*screen, error) {
 	if err != nil {
 		return nil, err
 	}
-	j, err := v.client.InspectJob(ctx, v.arg("id"))
+	job, err := v.client.InspectJob(ctx, v.arg("id"))
 	if err != nil {
 		return nil, err
 	}
-	d := &jobData{jobRow: newJobRow(j, time.Now())}
-	key := address("", "id", j.ID, "state", j.State, "retries", j.Retries, "created", j.Created.UnixNano())
-	lifetime := forLong
-	if j.Finished.IsZero() {
-		lifetime = paceFor(int(j.Total))
+	data := &jobData{jobRow: newJobRow(job, time.Now())}
+	// The cache keys change with the state of the job, so the parts of a finished job can be kept
+	// for long.
+	key := address("", "id", job.ID, "state", job.State, "retries", job.Retries, "created", job.Created.UnixNano())
+	lifetime := longTTL
+	if job.Finished.IsZero() {
+		lifetime = refreshFor(int(job.Total))
 	}
-	err = together(func() (err error) {
-		if failed := j.Failed + j.FoldFailed; failed > 0 {
-			d.Failures, err = cached(ctx, v.account, "failures"+key, lifetime, func(ctx context.Context) (*jobFailures, error) {
-				return loadFailures(ctx, v.client, j.ID)
+	failures := func() (err error) {
+		if job.Failed+job.FoldFailed > 0 {
+			data.Failures, err = cached(ctx, v.account, "failures"+key, lifetime, func(ctx context.Context) (*jobFailures, error) {
+				return loadFailures(ctx, v.client, job.ID)
 			})
 		}
 		return err
-	}, func() (err error) {
-		d.Results, err = cached(ctx, v.account, address("results"+key, "cursor", v.arg("cursor"), "from", from), lifetime, func(ctx context.Context) (*jobResults, error) {
-			return loadResults(ctx, v.client, j, v.arg("cursor"), from)
+	}
+	results := func() (err error) {
+		data.Results, err = cached(ctx, v.account, address("results"+key, "cursor", v.arg("cursor"), "from", from), lifetime, func(ctx context.Context) (*jobResults, error) {
+			return loadResults(ctx, v.client, job, v.arg("cursor"), from)
 		})
 		return err
-	}, func() (err error) {
-		d.Output, err = v.outputOfJob(ctx, j)
+	}
+	output := func() (err error) {
+		data.Output, err = v.outputOfJob(ctx, job)
 		return err
-	}, func() (err error) {
-		d.Options, err = cached(ctx, v.account, "options"+key, lifetime, func(ctx context.Context) (*tasks.Task, error) {
-			return v.client.MapOptions(ctx, j.ID)
+	}
+	options := func() (err error) {
+		data.Options, err = cached(ctx, v.account, "options"+key, lifetime, func(ctx context.Context) (*tasks.Task, error) {
+			return v.client.MapOptions(ctx, job.ID)
 		})
 		return err
-	}, func() (err error) {
+	}
+	total := func() (err error) {
 		// Disturbed is set if the total of the fold is wrong.
-		if j.LastFold != "" && j.Disturbed == "" {
-			d.Sum, err = cached(ctx, v.account, "total"+key, lifetime, func(ctx context.Context) (*display, error) {
-				return loadTotal(ctx, v.client, j)
+		if job.LastFold != "" && job.Disturbed == "" {
+			data.Sum, err = cached(ctx, v.account, "total"+key, lifetime, func(ctx context.Context) (*display, error) {
+				return loadTotal(ctx, v.client, job)
 			})
 		}
 		return err
-	})
-	return &screen{Title: "Job " + j.ID, Command: command("job show", j.ID), Every: normalPace, Data: d}, err
+	}
+	err = loadInParallel(failures, results, output, options, total)
+	return &screen{Title: "Job " + job.ID, Command: command("job show", job.ID), Every: normalRefresh, Data: data}, err
 }
 
 // loadTotal returns the value of a fold task, or nil if the farm no longer keeps that task.
 func loadTotal(ctx context.Context, c *tasks.Client, j *tasks.Job) (*display, error) {
 	t, err := c.Get(ctx, j.LastFold)
 	if err != nil || t.Job != j.ID { // a later job can use the ID of the task
-		return nil, optional(err)
+		return nil, ignoreNotFound(err)
 	}
 	return resultDisplay(t, maxText), nil
 }
@@ -242,7 +254,7 @@ type jobFailures struct {
 	Failed    []failedInput
 	Skipped   []failedInput // an earlier job of the pipeline has no result for them
 	Cancelled []failedInput // such as the rest of a job that has stopped early
-	More      bool
+	More      bool          // the lists are not complete
 }
 
 type failedInput struct {
@@ -252,19 +264,20 @@ type failedInput struct {
 }
 
 func loadFailures(ctx context.Context, c *tasks.Client, job string) (*jobFailures, error) {
-	list, read := &jobFailures{}, 0
-	for f, err := range c.JobHandle(job).Failures(ctx) {
+	list := &jobFailures{}
+	readCount := 0
+	for failure, err := range c.JobHandle(job).Failures(ctx) {
 		switch {
 		case errors.Is(err, tasks.ErrIncomplete): // the page says so at its top
 			return list, nil
-		case errors.Is(err, tasks.ErrNotFound), read == maxFailures:
+		case errors.Is(err, tasks.ErrNotFound), readCount == maxFailures:
 			list.More = true
 			return list, nil
 		case err != nil:
 			return nil, err
 		}
-		read++
-		list.add(f)
+		readCount++
+		list.add(failure)
 	}
 	return list, nil
 }
@@ -294,44 +307,50 @@ type jobResults struct {
 
 // loadResults reads the results that begin at a cursor. The charts show all of them. The table
 // shows one page of them, and from is the offset of its first row.
-func loadResults(ctx context.Context, c *tasks.Client, j *tasks.Job, cursor string, from int) (*jobResults, error) {
-	page, err := c.JobResultPage(ctx, j.ID, cursor, chartResults)
+func loadResults(ctx context.Context, c *tasks.Client, job *tasks.Job, cursor string, from int) (*jobResults, error) {
+	page, err := c.JobResultPage(ctx, job.ID, cursor, chartResults)
 	if err != nil || len(page.Results) == 0 {
-		return nil, optional(err)
+		return nil, ignoreNotFound(err)
 	}
 	values := make([]json.RawMessage, len(page.Results))
 	for i, r := range page.Results {
 		values[i] = r.Value
 	}
-	first := int(page.Results[0].Position)
-	p := newPager(address("job", "id", j.ID, "cursor", cursor), from, PageRows, len(values))
-	g := newGrid(first+from, present.NewTable(values[p.First-1:p.Last]))
-	g.Columns = append([]string{"input"}, g.Columns...)
-	for i, r := range page.Results[p.First-1 : p.Last] {
-		row := &g.Rows[i]
-		row.Task, row.State, row.Cells = r.Task, r.State, append([]string{clip(string(r.Input), maxLine)}, row.Cells...)
+	firstPosition := int(page.Results[0].Position)
+	rowPager := newPager(address("job", "id", job.ID, "cursor", cursor), from, PageRows, len(values))
+	start, end := rowPager.First-1, rowPager.Last
+	table := newGrid(firstPosition+from, present.NewTable(values[start:end]))
+	table.Columns = append([]string{"input"}, table.Columns...)
+	for i, r := range page.Results[start:end] {
+		row := &table.Rows[i]
+		row.Task, row.State = r.Task, r.State
+		row.Cells = append([]string{clip(string(r.Input), maxLine)}, row.Cells...)
 		if r.Error != nil && errors.Is(r.Error, tasks.ErrSkipped) {
 			row.State = "skipped"
 		}
 	}
-	if p.Next == "" && page.Next != "" {
-		p.Next = address("job", "id", j.ID, "cursor", page.Next)
+	// The pager has counted within the results that were read. The user pages through the whole
+	// job.
+	if rowPager.Next == "" && page.Next != "" {
+		rowPager.Next = address("job", "id", job.ID, "cursor", page.Next)
 	}
-	p.First, p.Last, p.Total = first+p.First, first+p.Last, max(int(j.Inputs), first+p.Total)
-	return &jobResults{display{Charts: chartsOf(first, values, chartHeight), Grid: g}, p}, nil
+	rowPager.First += firstPosition
+	rowPager.Last += firstPosition
+	rowPager.Total = max(int(job.Inputs), firstPosition+rowPager.Total)
+	return &jobResults{Value: display{Charts: chartsOf(firstPosition, values, chartHeight), Grid: table}, Pager: rowPager}, nil
 }
 
-func retryJob(ctx context.Context, v *visit) (next, done string, err error) {
+func retryJob(ctx context.Context, v *visit) (next, message string, err error) {
 	_, err = v.client.JobHandle(v.arg("id")).Retry(ctx)
 	return address("job", "id", v.arg("id")), "The failed inputs run again.", err
 }
 
-func cancelJob(ctx context.Context, v *visit) (next, done string, err error) {
+func cancelJob(ctx context.Context, v *visit) (next, message string, err error) {
 	_, err = v.client.JobHandle(v.arg("id")).Cancel(ctx)
 	return address("job", "id", v.arg("id")), "The unfinished tasks of the job are cancelled.", err
 }
 
-func removeJob(ctx context.Context, v *visit) (next, done string, err error) {
+func removeJob(ctx context.Context, v *visit) (next, message string, err error) {
 	if err = v.client.RemoveJob(ctx, v.arg("id")); err != nil {
 		return address("job", "id", v.arg("id")), "", err
 	}

@@ -14,7 +14,7 @@ func TestJobPageNamesWorkersAndStragglers(t *testing.T) {
 		"Workers":         []tasks.JobWorker{{ID: "lab1", Done: 1200, Mean: 2 * time.Second}, {ID: "lab2", Failures: 4, Rests: true}},
 		"Stragglers":      []tasks.Straggler{{Task: "night.7", Worker: "lab3", First: 7, Inputs: 1, Input: "<b>", Age: time.Minute, Typical: time.Second}},
 		"StragglerRemedy": "stop it",
-		"Spoilage":        &spoilage{"lab2", "farm job retry --retries 2 night"},
+		"Spoilage":        &suspectedWorkers{"lab2", "farm job retry --retries 2 night"},
 	})
 	if err != nil {
 		t.Fatal(err)

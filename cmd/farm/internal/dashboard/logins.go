@@ -13,6 +13,10 @@ import (
 	"farm/tasks"
 )
 
+// A browser signs in with a link, whose code works once. addLink creates that code, redeem
+// exchanges it for the secret of a cookie, and find looks that secret up for each request. The
+// logins of one token share an account, which closes with the last of them.
+
 // Limits of signing in.
 const (
 	LinkLifetime  = time.Hour          // time in which a link can be used
@@ -24,33 +28,33 @@ const (
 // login is a signed-in browser, or a link that waits for its browser.
 type login struct {
 	*account
-	created  time.Time
-	redeemed bool          // the secret is a cookie, and no longer the code of a link
-	ended    chan struct{} // closed when the login is removed
-	streams  atomic.Int32  // number of open event streams
-	paces    loopPaces
+	created    time.Time
+	redeemed   bool          // the secret is a cookie, and no longer the code of a link
+	ended      chan struct{} // closed when the login is removed
+	streams    atomic.Int32  // number of open event streams
+	rateMeters rateMeters
 }
 
 func (l *login) expired() bool {
 	age := time.Since(l.created)
-	return age > LoginLifetime || !l.redeemed && age > LinkLifetime
+	return age > LoginLifetime || (!l.redeemed && age > LinkLifetime)
 }
 
 // loginTable holds the logins of a server.
 type loginTable struct {
 	mu       sync.Mutex
 	bySecret map[[sha256.Size]byte]*login // by hash, so that the time of a lookup reveals no secret
-	accounts map[string]*account          // by ID of the token; each has a login
+	accounts map[string]*account          // by ID of the token (random for Server.Link); each has a login
 }
 
 func newLoginTable() *loginTable {
 	return &loginTable{bySecret: map[[sha256.Size]byte]*login{}, accounts: map[string]*account{}}
 }
 
-// invite returns the code of a new sign-in link for a token. The table takes ownership of the given
-// account. If the token already has an account, the link uses that one, and the given one is
+// addLink returns the code of a new sign-in link for a token. The table takes ownership of the
+// given account. If the token already has an account, the link uses that one, and the given one is
 // closed.
-func (t *loginTable) invite(tokenID string, a *account) (code string, err error) {
+func (t *loginTable) addLink(tokenID string, a *account) (code string, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if known := t.accounts[tokenID]; known != nil {
@@ -61,6 +65,7 @@ func (t *loginTable) invite(tokenID string, a *account) (code string, err error)
 		return "", fmt.Errorf(`%w: %d tokens are signed in here; use another node, or "farm dashboard"`, tasks.ErrLimit, MaxTokens)
 	}
 	t.accounts[tokenID] = a
+	// At the limit, the new link replaces the oldest login of the account.
 	var oldest *login
 	count := 0
 	for _, l := range t.bySecret {
@@ -74,7 +79,8 @@ func (t *loginTable) invite(tokenID string, a *account) (code string, err error)
 	if count >= MaxLogins {
 		t.removeLocked(func(l *login) bool { return l == oldest })
 	}
-	return t.addLocked(a, false), nil
+	const redeemed = false
+	return t.addLocked(a, redeemed), nil
 }
 
 func (t *loginTable) addLocked(a *account, redeemed bool) (secret string) {
@@ -93,7 +99,8 @@ func (t *loginTable) redeem(code string) (secret string, ok bool) {
 		return "", false
 	}
 	delete(t.bySecret, key)
-	return t.addLocked(l.account, true), true
+	const redeemed = true
+	return t.addLocked(l.account, redeemed), true
 }
 
 // find returns the login for the secret of a cookie, or nil.
@@ -149,9 +156,9 @@ func (t *loginTable) expire() {
 	t.mu.Lock()
 	accounts := maps.Clone(t.accounts)
 	t.mu.Unlock()
-	refused := map[*account]bool{}
+	refused := map[*account]bool{} // filled without the lock, because each check asks the farm
 	for _, a := range accounts {
-		refused[a] = a.refused()
+		refused[a] = a.isTokenRefused()
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -9,42 +9,42 @@ import (
 )
 
 const (
-	// maxPaces is the number of loops whose rates one login measures at the same time.
-	maxPaces = 64
-	// maxPaceGap is the longest time between two looks at a loop. In a longer gap, the loop may
+	// maxRateMeters is the number of loops whose rates one login measures at the same time.
+	maxRateMeters = 64
+	// maxSampleGap is the longest time between two samples of a loop. In a longer gap, the loop may
 	// have stood still.
-	maxPaceGap = 30 * time.Second
+	maxSampleGap = 30 * time.Second
 )
 
-// loopPaces measures the rates of loops while their pages are open. The farm knows only when a loop
-// has started, so an average would include the time for which it was stopped. The zero value is
-// ready.
-type loopPaces struct {
+// rateMeters measures the rates of loops while their pages are open. The farm knows only when a
+// loop has started, so an average would include the time for which it was stopped. The zero value
+// is ready.
+type rateMeters struct {
 	mu   sync.Mutex
-	byID map[string]*loopPace
+	byID map[string]*rateMeter
 }
 
-type loopPace struct {
+type rateMeter struct {
 	present.Pace
-	seen time.Time
+	seen time.Time // time of the newest sample
 }
 
 // rate returns the rounds per second of a loop, or 0 if the loop does not run or the rate is not
 // known yet.
-func (p *loopPaces) rate(d *loopData, now time.Time) float64 {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+func (m *rateMeters) rate(d *loopData, now time.Time) float64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	if d.State != tasks.Running || d.Problem != "" {
-		delete(p.byID, d.ID)
+		delete(m.byID, d.ID)
 		return 0
 	}
-	if p.byID == nil || len(p.byID) > maxPaces {
-		p.byID = map[string]*loopPace{}
+	if m.byID == nil || len(m.byID) > maxRateMeters {
+		m.byID = map[string]*rateMeter{}
 	}
-	pace := p.byID[d.ID]
-	if pace == nil || now.Sub(pace.seen) > maxPaceGap {
-		pace = &loopPace{}
-		p.byID[d.ID] = pace
+	pace := m.byID[d.ID]
+	if pace == nil || now.Sub(pace.seen) > maxSampleGap {
+		pace = &rateMeter{}
+		m.byID[d.ID] = pace
 	}
 	pace.seen = now
 	return pace.Rate(d.Run(), now)

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// loopTexts is the number of tasks whose output the page of a loop shows.
-	loopTexts = 200
+	// loopOutputTasks is the number of tasks whose output the page of a loop shows.
+	loopOutputTasks = 200
 	// maxLoopFailures is the number of failed tasks on that page.
 	maxLoopFailures = 10
 	// logarithmicSpan is the ratio of the largest value to the smallest from which a chart shows
@@ -26,19 +26,20 @@ const (
 	wideChart, narrowChart = 720, 320
 )
 
+// loopData is the data for the page of one loop.
 type loopData struct {
 	loopRow
 	Chart, NarrowChart template.HTML // empty unless the value is a number
 	rate               float64       // rounds per second; 0 if it is unknown
 	Output             string
 	Failures           []loopFailure
-	GoneTask           string // the task for which the user has asked, or empty
+	GoneTask           string // the removed task of the loop for which the user has asked, or empty
 }
 
 // loopRow is a loop in a list.
 type loopRow struct{ *tasks.Loop }
 
-// Look returns the state for a badge. A loop that farm calls cancelled can continue.
+// Look returns the state for a badge. A cancelled loop shows as "stopped", because it can continue.
 func (l loopRow) Look() string {
 	switch {
 	case l.State == tasks.Cancelled:
@@ -54,7 +55,7 @@ func (l loopRow) Run() int { return max(l.Done, l.RunningRound-1) }
 
 // unfinishedLoops returns the loops that run, have failed or are stopped, the oldest first.
 func unfinishedLoops(ctx context.Context, v *visit) ([]loopRow, error) {
-	loops, err := cached(ctx, v.account, "loops", briefly, v.client.Loops)
+	loops, err := cached(ctx, v.account, "loops", shortTTL, v.client.Loops)
 	return loopRows(loops), err
 }
 
@@ -72,7 +73,7 @@ func loopsPage(ctx context.Context, v *visit) (*screen, error) {
 	if err != nil {
 		return nil, err
 	}
-	loops, err := cached(ctx, v.account, "finished loops", briefly, v.client.FinishedLoops)
+	loops, err := cached(ctx, v.account, "finished loops", shortTTL, v.client.FinishedLoops)
 	if err != nil {
 		return nil, err
 	}
@@ -81,8 +82,8 @@ func loopsPage(ctx context.Context, v *visit) (*screen, error) {
 	}
 	finished := slices.DeleteFunc(loopRows(loops), isListed)
 	slices.SortStableFunc(finished, func(a, b loopRow) int { return b.Changed.Compare(a.Changed) })
-	list, err := pageOf(v, "loops", append(rows, finished...))
-	return &screen{Title: "Loops", Command: "farm status", Every: normalPace, Data: list}, err
+	list, err := paginate(v, "loops", append(rows, finished...))
+	return &screen{Title: "Loops", Command: "farm status", Every: normalRefresh, Data: list}, err
 }
 
 type loopFailure struct{ Namespace, Error string }
@@ -95,16 +96,16 @@ func (d *loopData) Rate() *loopRate {
 	switch {
 	case d.rate == 0:
 		return nil
-	case d.rate < 0.1:
+	case d.rate < 0.1: // a round takes more than ten seconds
 		return &loopRate{shortNumber(d.rate * time.Minute.Seconds()), "rounds/min"}
 	}
 	return &loopRate{shortNumber(d.rate), "rounds/s"}
 }
 
-// Remaining returns the time for the other rounds, or 0 if it is unknown.
+// Remaining returns the estimated time for the remaining rounds, or 0 if it is unknown or too long.
 func (d *loopData) Remaining() time.Duration {
 	left := float64(d.Rounds - d.Run())
-	if d.Stopping || left >= d.rate*present.MaxTimeLeft.Seconds() {
+	if d.Stopping || left >= d.rate*present.MaxTimeLeft.Seconds() { // also true for the rate 0
 		return 0
 	}
 	return time.Duration(left / d.rate * float64(time.Second))
@@ -118,34 +119,35 @@ func (d *loopData) Group() []string { return d.Namespaces[:min(len(d.Namespaces)
 // round.
 func loopPage(ctx context.Context, v *visit) (*screen, error) {
 	id := strings.TrimSpace(v.arg("id"))
-	loop, _, isTask := strings.Cut(id, "/")
-	l, err := v.client.Loop(ctx, loop)
+	loopID, _, isTask := strings.Cut(id, "/")
+	loop, err := v.client.Loop(ctx, loopID)
 	if err != nil {
 		return nil, err
 	}
-	d := &loopData{loopRow: loopRow{l}}
+	data := &loopData{loopRow: loopRow{loop}}
 	if isTask {
-		d.GoneTask = clip(id, maxLine)
+		data.GoneTask = clip(id, maxLine)
 	}
-	d.rate = v.paces.rate(d, time.Now())
-	for _, failed := range l.Failed[:min(len(l.Failed), maxLoopFailures)] {
-		d.Failures = append(d.Failures, loopFailure{failed.Namespace, clip(failed.Err.Error(), maxMessage)})
+	data.rate = v.rateMeters.rate(data, time.Now())
+	for _, failed := range loop.Failed[:min(len(loop.Failed), maxLoopFailures)] {
+		data.Failures = append(data.Failures, loopFailure{Namespace: failed.Namespace, Error: clip(failed.Err.Error(), maxMessage)})
 	}
-	err = together(func() error {
-		series, err := v.client.LoopValues(ctx, l.ID)
-		d.Chart, d.NarrowChart = chartOfRounds(series, wideChart), chartOfRounds(series, narrowChart)
+	err = loadInParallel(func() error {
+		series, err := v.client.LoopValues(ctx, loop.ID)
+		data.Chart, data.NarrowChart = chartOfRounds(series, wideChart), chartOfRounds(series, narrowChart)
 		return err
 	}, func() (err error) {
-		d.Output, err = outputOfLoop(ctx, v.client, l.ID)
+		data.Output, err = outputOfLoop(ctx, v.client, loop.ID)
 		return err
 	})
-	s := &screen{Title: "Loop " + l.ID, Command: command("task show", l.ID), Data: d, template: "loop"}
-	if l.State != tasks.Succeeded {
-		s.Every = normalPace
+	s := &screen{Title: "Loop " + loop.ID, Command: command("task show", loop.ID), Data: data, template: "loop"}
+	if loop.State != tasks.Succeeded {
+		s.Every = normalRefresh
 	}
 	return s, err
 }
 
+// chartOfRounds draws the value of each round as an SVG chart. width is in pixels.
 func chartOfRounds(values []tasks.LoopValue, width int) template.HTML {
 	if len(values) == 0 {
 		return ""
@@ -171,7 +173,7 @@ func chartOfRounds(values []tasks.LoopValue, width int) template.HTML {
 // outputOfLoop returns the last lines of a loop's output.
 func outputOfLoop(ctx context.Context, c *tasks.Client, id string) (string, error) {
 	var b strings.Builder
-	for t, err := range c.LoopOutput(ctx, id, tasks.LoopOutputOptions{Last: loopTexts}) {
+	for t, err := range c.LoopOutput(ctx, id, tasks.LoopOutputOptions{Last: loopOutputTasks}) {
 		if err != nil {
 			return "", err
 		}
@@ -184,7 +186,7 @@ func outputOfLoop(ctx context.Context, c *tasks.Client, id string) (string, erro
 		}
 	}
 	output := b.String()
-	if len(output) > maxText {
+	if len(output) > maxText { // keep the end, without its incomplete first line
 		_, output, _ = strings.Cut(output[len(output)-maxText:], "\n")
 	}
 	return strings.ToValidUTF8(output, "\uFFFD"), nil
@@ -193,7 +195,7 @@ func outputOfLoop(ctx context.Context, c *tasks.Client, id string) (string, erro
 // stopLoop stops a loop after its present round. It leaves a loop alone that is already stopping,
 // because a second request would cancel that round. The page was then out of date, or has sent the
 // form twice.
-func stopLoop(ctx context.Context, v *visit) (next, done string, err error) {
+func stopLoop(ctx context.Context, v *visit) (next, message string, err error) {
 	l, err := v.client.Loop(ctx, v.arg("id"))
 	if err == nil && !l.Stopping {
 		_, err = v.client.StopLoop(ctx, l.ID)
@@ -201,14 +203,14 @@ func stopLoop(ctx context.Context, v *visit) (next, done string, err error) {
 	return address("loop", "id", v.arg("id")), "The loop begins no further round.", err
 }
 
-// cutRound stops a stopping loop a second time, which cancels its present round.
-func cutRound(ctx context.Context, v *visit) (next, done string, err error) {
-	done = "The loop gives up its present round."
-	_, err = v.client.StopLoop(withWarnings(ctx, &done), v.arg("id"))
-	return address("loop", "id", v.arg("id")), done, err
+// cancelRound stops a stopping loop a second time, which cancels its present round.
+func cancelRound(ctx context.Context, v *visit) (next, message string, err error) {
+	message = "The loop gives up its present round."
+	_, err = v.client.StopLoop(withWarnings(ctx, &message), v.arg("id"))
+	return address("loop", "id", v.arg("id")), message, err
 }
 
-func retryLoop(ctx context.Context, v *visit) (next, done string, err error) {
+func retryLoop(ctx context.Context, v *visit) (next, message string, err error) {
 	_, err = v.client.RetryLoop(ctx, v.arg("id"))
 	return address("loop", "id", v.arg("id")), "The loop continues.", err
 }

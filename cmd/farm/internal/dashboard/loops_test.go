@@ -164,7 +164,7 @@ func TestOutputOfALoopHoldsStill(t *testing.T) {
 }
 
 func TestRateOfALoop(t *testing.T) {
-	var paces loopPaces
+	var paces rateMeters
 	for _, c := range []struct {
 		second, done int
 		state        tasks.State

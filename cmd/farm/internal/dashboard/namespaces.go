@@ -15,14 +15,17 @@ import (
 	"farm/tasks"
 )
 
+// namespacesPage lists the namespaces that match a search. It pages on two levels: the argument
+// "after" selects a batch that the farm sends, and "from" selects the rows within that batch.
 func namespacesPage(ctx context.Context, v *visit) (*screen, error) {
 	find := strings.TrimSpace(v.arg("find"))
 	pattern := patternFor(find)
-	first, after := address("namespaces", "find", find), v.arg("after")
-	here := address(first, "after", after)
-	found, err := cached(ctx, v.account, here, briefly, func(ctx context.Context) (x namespaceBatch, err error) {
-		x.list, x.next, err = v.client.NamespacePage(ctx, pattern, after)
-		return x, err
+	after := v.arg("after")
+	firstPage := address("namespaces", "find", find)
+	thisPage := address(firstPage, "after", after)
+	batch, err := cached(ctx, v.account, thisPage, shortTTL, func(ctx context.Context) (part namespaceBatch, err error) {
+		part.list, part.next, err = v.client.NamespacePage(ctx, pattern, after)
+		return part, err
 	})
 	d := namespacesData{Find: find, After: after}
 	if statusOf(err) == http.StatusBadRequest { // keep the form, so that the user can correct it
@@ -30,11 +33,11 @@ func namespacesPage(ctx context.Context, v *visit) (*screen, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	if found.next != "" {
-		d.Further = address(first, "after", found.next)
+	if batch.next != "" {
+		d.Further = address(firstPage, "after", batch.next)
 	}
-	d.List, err = pageOf(v, here, found.list)
-	return &screen{Title: "Namespaces", Command: command("ns list", pattern), Every: paceFor(len(found.list)), Data: d}, err
+	d.List, err = paginate(v, thisPage, batch.list)
+	return &screen{Title: "Namespaces", Command: command("ns list", pattern), Every: refreshFor(len(batch.list)), Data: d}, err
 }
 
 // patternFor returns the selection for a search. A text that is no selection itself finds the names
@@ -69,12 +72,13 @@ type namespacesData struct {
 	Further string // address of the next part, or empty
 }
 
+// namespaceData is the data for the page of one namespace.
 type namespaceData struct {
 	Name         string
 	Info         *tasks.NamespaceInfo // nil before the first change
 	Variables    paged[variableRow]
 	Declarations string
-	History      []versionRow
+	History      []versionRow // the newest version first
 	Cells        []*notebookCell
 	Activity     *tasks.NamespaceActivity
 	Loops        []loopRow // the unfinished ones with this namespace in their group
@@ -102,9 +106,9 @@ func namespacePage(ctx context.Context, v *visit) (*screen, error) {
 		return nil, fmt.Errorf("%w: the name of the namespace is missing", tasks.ErrInvalid)
 	}
 	ns := v.client.Namespace(d.Name)
-	err := together(
+	err := loadInParallel(
 		func() error { return d.loadContent(ctx, v, ns) },
-		func() error { return optional(d.loadHistory(ctx, ns)) },
+		func() error { return ignoreNotFound(d.loadHistory(ctx, ns)) },
 		func() (err error) {
 			d.Activity, err = ns.Activity(ctx)
 			return err
@@ -118,32 +122,37 @@ func namespacePage(ctx context.Context, v *visit) (*screen, error) {
 			d.Cells, err = v.notebook(ctx, d.Name)
 			return err
 		})
-	s := &screen{Title: "Namespace " + d.Name, Command: command("repl", d.Name), Every: normalPace, Data: d}
+	s := &screen{Title: "Namespace " + d.Name, Command: command("repl", d.Name), Every: normalRefresh, Data: d}
 	if d.IsObject() {
 		s.Command = command("ns show", d.Name)
 	}
 	return s, err
 }
 
+// loadContent loads the declarations of the namespace, and previews of one page of its variables.
 func (d *namespaceData) loadContent(ctx context.Context, v *visit, ns *tasks.Namespace) (err error) {
-	if d.Info, err = ns.Show(ctx); errors.Is(err, tasks.ErrNotFound) {
+	d.Info, err = ns.Show(ctx)
+	if errors.Is(err, tasks.ErrNotFound) { // the page still offers to run the first cell
 		return nil
-	} else if err != nil {
+	}
+	if err != nil {
 		return err
 	}
 	d.Declarations = declarationText(d.Info.Declarations)
-	list, err := pageOf(v, address("namespace", "name", d.Name), d.Info.Variables)
+	list, err := paginate(v, address("namespace", "name", d.Name), d.Info.Variables)
 	if err != nil {
 		return err
 	}
 	d.Variables.Pager = list.Pager
 	key := address("variables", "ns", d.Name, "created", d.Info.Created.UnixNano(), "version", d.Info.Version, "from", list.Pager.First)
-	d.Variables.Rows, err = cached(ctx, v.account, key, forLong, func(ctx context.Context) ([]variableRow, error) {
+	d.Variables.Rows, err = cached(ctx, v.account, key, longTTL, func(ctx context.Context) ([]variableRow, error) {
 		return previewVariables(ctx, ns, list.Rows)
 	})
 	return err
 }
 
+// declarationText returns declarations as Go source, with the imports first. The Source of an
+// import is its path.
 func declarationText(list []tasks.DeclarationInfo) string {
 	var imports, others strings.Builder
 	for _, d := range list {
@@ -175,22 +184,22 @@ func (d *namespaceData) loadHistory(ctx context.Context, ns *tasks.Namespace) er
 	return err
 }
 
-func restoreNamespace(ctx context.Context, v *visit) (next, done string, err error) {
+func restoreNamespace(ctx context.Context, v *visit) (next, message string, err error) {
 	version, err := v.number("version")
-	done = fmt.Sprintf("Version %d is restored, as a new version.", version)
+	message = fmt.Sprintf("Version %d is restored, as a new version.", version)
 	if err == nil {
-		err = v.client.Namespace(v.arg("name")).Restore(withWarnings(ctx, &done), uint64(version))
+		err = v.client.Namespace(v.arg("name")).Restore(withWarnings(ctx, &message), uint64(version))
 	}
-	return address("namespace", "name", v.arg("name")), done, err
+	return address("namespace", "name", v.arg("name")), message, err
 }
 
-func forkNamespace(ctx context.Context, v *visit) (next, done string, err error) {
+func forkNamespace(ctx context.Context, v *visit) (next, message string, err error) {
 	from, to := v.arg("name"), strings.TrimSpace(v.arg("to"))
-	done = "This is a copy of " + from + "."
-	if err := v.client.Namespace(from).Fork(withWarnings(ctx, &done), to); err != nil {
+	message = "This is a copy of " + from + "."
+	if err := v.client.Namespace(from).Fork(withWarnings(ctx, &message), to); err != nil {
 		return address("namespace", "name", from), "", err
 	}
-	return address("namespace", "name", to), done, nil
+	return address("namespace", "name", to), message, nil
 }
 
 // withWarnings returns a context whose requests append their warnings to the message of an action.

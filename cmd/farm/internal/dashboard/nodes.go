@@ -28,7 +28,8 @@ type clusterHealth struct {
 
 // FarmProblems returns the problems of nodes, disks and limits, which concern all work.
 func (h *clusterHealth) FarmProblems() []tasks.Problem {
-	return slices.DeleteFunc(slices.Clone(h.Problems), func(p tasks.Problem) bool { return !slices.Contains([]string{"node", "disk", "limit"}, p.Kind) })
+	isOther := func(p tasks.Problem) bool { return p.Kind != "node" && p.Kind != "disk" && p.Kind != "limit" }
+	return slices.DeleteFunc(slices.Clone(h.Problems), isOther)
 }
 
 // restart is a recent restart of a node.
@@ -42,14 +43,16 @@ type memberRow struct {
 	Lag uint64 // log entries that the most advanced node has applied, and this one has not
 }
 
+// health returns the status of the farm. If no leader answers, it returns what the connected node
+// knows.
 func (a *account) health(ctx context.Context) (*clusterHealth, error) {
-	return cached(ctx, a, "health", briefly, func(ctx context.Context) (*clusterHealth, error) {
-		soon, cancel := context.WithTimeout(ctx, leaderTimeout)
+	return cached(ctx, a, "health", shortTTL, func(ctx context.Context) (*clusterHealth, error) {
+		leaderCtx, cancel := context.WithTimeout(ctx, leaderTimeout)
 		defer cancel()
-		status, err := a.client.PeekStatus(soon, false)
-		leaderless := unanswered(err)
+		status, err := a.client.PeekStatus(leaderCtx, !allowStale)
+		leaderless := isUnanswered(err)
 		if leaderless {
-			status, err = a.client.PeekStatus(ctx, true) // the view of the connected node
+			status, err = a.client.PeekStatus(ctx, allowStale)
 		}
 		if err != nil {
 			return nil, err
@@ -64,17 +67,17 @@ func newClusterHealth(s *tasks.Status, leaderless bool) *clusterHealth {
 		h.Problems = slices.Insert(h.Problems, 0, tasks.Problem{Kind: "node", Message: "no leader answers, so no task can start or end", Remedy: "Start a majority of the nodes, and see: farm node list"})
 		h.Workers = nil // only the leader knows their state
 	}
-	var newest uint64
+	var maxApplied uint64
 	for _, n := range s.Nodes {
-		newest = max(newest, n.Applied)
+		maxApplied = max(maxApplied, n.Applied)
 	}
 	for _, n := range s.Nodes {
-		h.Members = append(h.Members, memberRow{n, newest - n.Applied})
+		h.Members = append(h.Members, memberRow{NodeStatus: n, Lag: maxApplied - n.Applied})
 		if n.Reachable {
 			h.Answering++
 		}
 		if 0 < n.SinceRestart && n.SinceRestart < restartShown {
-			h.Restarts = append(h.Restarts, restart{n.ID, time.Now().Add(-n.SinceRestart)})
+			h.Restarts = append(h.Restarts, restart{Node: n.ID, At: time.Now().Add(-n.SinceRestart)})
 		}
 	}
 	h.workerTotals = totalsOf(h.Workers)
@@ -87,20 +90,22 @@ func nodesPage(ctx context.Context, v *visit) (*screen, error) {
 		return nil, err
 	}
 	filter := workerFilter{State: v.arg("state"), Find: v.arg("find")}
-	workers, err := pageOf(v, filter.At(filter.State), filter.apply(h.Workers))
-	return &screen{Title: "Nodes", Command: "farm status", Every: normalPace, Data: struct {
+	workers, err := paginate(v, filter.At(filter.State), filter.apply(h.Workers))
+	return &screen{Title: "Nodes", Command: "farm status", Every: normalRefresh, Data: struct {
 		Health  *clusterHealth
 		Filter  workerFilter
 		Workers paged[workerRow]
 	}{h, filter, workers}}, err
 }
 
-func drainWorker(ctx context.Context, v *visit) (next, done string, err error) {
-	_, err = v.client.DrainWorker(ctx, v.arg("id"), false)
+func drainWorker(ctx context.Context, v *visit) (next, message string, err error) {
+	const undo = false
+	_, err = v.client.DrainWorker(ctx, v.arg("id"), undo)
 	return "nodes", "Worker " + v.arg("id") + " receives no new tasks.", err
 }
 
-func resumeWorker(ctx context.Context, v *visit) (next, done string, err error) {
-	_, err = v.client.DrainWorker(ctx, v.arg("id"), true) // true undoes the drain
+func resumeWorker(ctx context.Context, v *visit) (next, message string, err error) {
+	const undo = true
+	_, err = v.client.DrainWorker(ctx, v.arg("id"), undo)
 	return "nodes", "Worker " + v.arg("id") + " receives new tasks again.", err
 }

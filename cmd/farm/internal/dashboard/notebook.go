@@ -12,9 +12,12 @@ import (
 	"farm/tasks"
 )
 
+// The page of a namespace has a notebook, which shows the newest cells of that namespace and runs
+// new ones. typos.go handles the cells that do not compile.
+
 const (
-	notebookTasks = 10                     // finished tasks of a namespace whose cells its page shows, and unfinished ones
-	blockedPoll   = 250 * time.Millisecond // interval at which it asks whether a new cell waits in farm.Wait
+	notebookTasks = 10                     // most finished tasks that a notebook shows, and most unfinished ones
+	blockedPoll   = 250 * time.Millisecond // interval at which execCell asks whether a new cell waits in farm.Wait
 	cellWait      = 3 * time.Second        // wait for the end of a cell before the page shows it as unfinished
 )
 
@@ -36,7 +39,7 @@ func bySubmission(a, b *notebookCell) int { return a.Submitted.Compare(b.Submitt
 func (v *visit) notebook(ctx context.Context, name string) ([]*notebookCell, error) {
 	list, err := v.newestTasks(ctx, name)
 	if err != nil {
-		return nil, optional(err)
+		return nil, ignoreNotFound(err)
 	}
 	cells := make([]*notebookCell, len(list))
 	var loads []func() error
@@ -44,14 +47,14 @@ func (v *visit) notebook(ctx context.Context, name string) ([]*notebookCell, err
 		loads = append(loads, func() (err error) {
 			load := func(ctx context.Context) (*notebookCell, error) { return v.loadCell(ctx, t) }
 			if t.State.Final() {
-				cells[i], err = cached(ctx, v.account, address("cell", "id", t.ID, "at", t.Finished.UnixNano()), forLong, load)
+				cells[i], err = cached(ctx, v.account, address("cell", "id", t.ID, "at", t.Finished.UnixNano()), longTTL, load)
 			} else {
 				cells[i], err = load(ctx)
 			}
-			return optional(err)
+			return ignoreNotFound(err)
 		})
 	}
-	err = together(loads...)
+	err = loadInParallel(loads...)
 	cells = slices.DeleteFunc(cells, func(c *notebookCell) bool { return c == nil })
 	cells = v.withTypos(name, cells)
 	slices.SortStableFunc(cells, bySubmission)
@@ -83,31 +86,33 @@ func (v *visit) newestTasks(ctx context.Context, name string) ([]*tasks.Info, er
 	return slices.CompactFunc(list, func(a, b *tasks.Info) bool { return a.ID == b.ID }), nil // a task can end between two searches
 }
 
-// loadCell returns nil for a task that is not a cell.
+// loadCell returns the source and the outcome of a task, or nil if the task is not a cell.
 func (v *visit) loadCell(ctx context.Context, t *tasks.Info) (*notebookCell, error) {
-	in, err := v.inputOf(ctx, t)
-	if in == nil || in.Kind != "cell" {
+	input, err := v.inputOf(ctx, t)
+	if input == nil || input.Kind != "cell" {
 		return nil, err
 	}
 	if t, err = v.client.Get(ctx, t.ID); err != nil {
 		return nil, err
 	}
-	c := &notebookCell{
-		ID: t.ID, Source: in.Source, Type: t.Type, Waiting: t.Waiting, State: t.State, Submitted: t.Submitted,
-		Lines: markSource(in.Source, t.Error), Outcome: v.outcomeOf(t, maxMessage),
+	cell := &notebookCell{
+		ID: t.ID, Source: input.Source, Type: t.Type, Waiting: t.Waiting, State: t.State, Submitted: t.Submitted,
+		Lines: markSource(input.Source, t.Error), Outcome: v.outcomeOf(t, maxMessage),
 	}
 	marked := 0
-	for _, l := range c.Lines {
+	for _, l := range cell.Lines {
 		marked += len(l.Errors)
 	}
-	// Each line of the error is already shown in the source.
-	if marked > strings.Count(c.Outcome.Error, "\n") {
-		c.Outcome.Error = ""
+	errorLines := strings.Count(cell.Outcome.Error, "\n") + 1
+	if marked >= errorLines { // the source already shows the whole error
+		cell.Outcome.Error = ""
 	}
-	return c, nil
+	return cell, nil
 }
 
-func execCell(ctx context.Context, v *visit) (next, done string, err error) {
+// execCell submits a cell. It returns when the cell has ended or blocks in farm.Wait, or after
+// cellWait, so that the next page usually has the outcome.
+func execCell(ctx context.Context, v *visit) (next, message string, err error) {
 	next = address("namespace", "name", v.arg("name"))
 	t := tasks.Task{ID: cmp.Or(v.arg("id"), cellPrefix+tasks.NewID()), Namespace: v.arg("name"), Source: strings.ReplaceAll(v.arg("source"), "\r\n", "\n")}
 	if t.Namespace == "" || strings.TrimSpace(t.Source) == "" {
@@ -122,7 +127,7 @@ func execCell(ctx context.Context, v *visit) (next, done string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, cellWait)
 	defer cancel()
 	go func() {
-		defer cancel()
+		defer cancel()                                    // the end of the cell ends awaitBlocked
 		ctx, stop := context.WithTimeout(v.ctx, typoWait) // the cell can outlast the request
 		defer stop()
 		ended, _ := cell.Wait(ctx)   // the page shows the outcome

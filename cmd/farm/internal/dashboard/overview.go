@@ -23,6 +23,7 @@ type overviewData struct {
 	Loops    []loopRow // the first unfinished ones
 }
 
+// queueRow is a queue in the table of the overview.
 type queueRow struct{ *tasks.QueueActivity }
 
 // Backlog returns the number of queued tasks whose start time has come.
@@ -36,13 +37,13 @@ func (d *overviewData) Sleeping() (n uint64) {
 	return n
 }
 
-// Backlog returns the number of all other queued tasks.
+// Backlog returns the number of queued tasks whose start time has come, in all queues.
 func (d *overviewData) Backlog() uint64 { return d.Summary.Tasks.Queued - d.Sleeping() }
 
 // sparkline is a small bar chart in a viewBox of 120 by 20.
 type sparkline struct {
-	Path  string
-	Total int
+	Path  string // the attribute d of an SVG path
+	Total int    // sum of all bars
 }
 
 // Throughput returns the chart of succeeded tasks.
@@ -58,12 +59,15 @@ func (q queueRow) Failures() sparkline {
 }
 
 func newSparkline(counts []int) (s sparkline) {
+	const width, height, minBar = 120, 20, 2
 	var path strings.Builder
 	for i, n := range counts {
 		s.Total += n
 		if n > 0 {
+			x := 1 + width*i/len(counts)
+			bar := max(height*n/slices.Max(counts), minBar)
 			// In an SVG path, this draws a vertical line up from the bottom.
-			fmt.Fprintf(&path, "M%d 20v-%d", 1+120*i/len(counts), max(20*n/slices.Max(counts), 2))
+			fmt.Fprintf(&path, "M%d %dv-%d", x, height, bar)
 		}
 	}
 	s.Path = path.String()
@@ -71,34 +75,36 @@ func newSparkline(counts []int) (s sparkline) {
 }
 
 func overviewPage(ctx context.Context, v *visit) (*screen, error) {
-	h, err := v.health(ctx)
+	health, err := v.health(ctx)
 	if err != nil {
 		return nil, err
 	}
-	d := &overviewData{Health: h, Workers: notableWorkers(h.Workers, overviewWorkers)}
-	s := &screen{Title: "Overview", Command: "farm status", Every: normalPace, Data: d}
-	if h.Leaderless {
+	data := &overviewData{Health: health, Workers: notableWorkers(health.Workers, overviewWorkers)}
+	s := &screen{Title: "Overview", Command: "farm status", Every: normalRefresh, Data: data}
+	if health.Leaderless {
 		return s, nil
 	}
-	if d.Jobs, d.MoreJobs, err = unfinishedJobs(ctx, v); err != nil {
+	if data.Jobs, data.MoreJobs, err = unfinishedJobs(ctx, v); err != nil {
 		return nil, err
 	}
 	loops, err := unfinishedLoops(ctx, v)
 	if err != nil {
 		return nil, err
 	}
-	d.Loops = loops[:min(len(loops), PageRows)]
-	d.Summary, err = cached(ctx, v.account, "overview", briefly, v.client.Overview)
+	data.Loops = loops[:min(len(loops), PageRows)]
+	data.Summary, err = cached(ctx, v.account, "overview", shortTTL, v.client.Overview)
 	if err != nil {
 		return nil, err
 	}
-	queues := make([]queueRow, len(d.Summary.Queues))
+	queues := make([]queueRow, len(data.Summary.Queues))
 	for i := range queues {
-		queues[i] = queueRow{&d.Summary.Queues[i]}
+		queues[i] = queueRow{&data.Summary.Queues[i]}
 	}
-	if len(queues) > PageRows { // a short list keeps its order, which is easier to read
+	// In a long list, the queues with the most waiting and failed (Parked) tasks come first. A
+	// short list keeps its order, which is easier to read.
+	if len(queues) > PageRows {
 		slices.SortStableFunc(queues, func(a, b queueRow) int { return cmp.Compare(b.Backlog()+b.Parked, a.Backlog()+a.Parked) })
 	}
-	d.Queues, err = pageOf(v, "./", queues)
+	data.Queues, err = paginate(v, "./", queues)
 	return s, err
 }

@@ -17,6 +17,9 @@ import (
 	"farm/tasks"
 )
 
+// This file has what all pages and actions share. servePage loads a screen and renders it.
+// serveAction changes the farm, and redirects to a page that shows the outcome as a notice.
+
 const (
 	// PageRows is the number of rows of a list on one page.
 	PageRows = 50
@@ -31,14 +34,15 @@ type visit struct {
 	args url.Values
 }
 
-func newVisit(user *login, r *http.Request) *visit { return &visit{user, r.URL.Query()} }
+func newVisit(user *login, r *http.Request) *visit { return &visit{login: user, args: r.URL.Query()} }
 
 func (v *visit) arg(name string) string { return v.args.Get(name) }
 
 // number returns an argument that cannot be negative. A missing one is 0.
 func (v *visit) number(name string) (int, error) {
 	text := strings.TrimSpace(v.arg(name))
-	n, err := strconv.ParseUint(text, 10, 53)
+	const bits = 53 // leaves room for sums of such numbers
+	n, err := strconv.ParseUint(text, 10, bits)
 	if err != nil && text != "" {
 		return 0, fmt.Errorf("%w: %s must be a whole number from 0, not %.40q", tasks.ErrInvalid, name, text)
 	}
@@ -83,8 +87,8 @@ func (n notice) Field(name string, stored any) any {
 	return stored
 }
 
-// open loads a page. After an error, the screen describes the error.
-func (p pageRoute) open(ctx context.Context, v *visit) (s *screen, status int) {
+// loadScreen loads a page. After an error, the screen describes the error.
+func (p pageRoute) loadScreen(ctx context.Context, v *visit) (s *screen, status int) {
 	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
 	s, err := p.load(ctx, v)
@@ -95,13 +99,14 @@ func (p pageRoute) open(ctx context.Context, v *visit) (s *screen, status int) {
 		s = &screen{template: "error", Title: http.StatusText(status), Data: clip(err.Error(), maxMessage)}
 	}
 	if status == http.StatusServiceUnavailable {
-		s.Title, s.Command, s.Every = "The farm does not answer", "farm status", normalPace
+		s.Title, s.Command, s.Every = "The farm does not answer", "farm status", normalRefresh
 		s.Data = "No node with a leader has answered in time. This page continues when the farm is back."
 	}
 	s.Section, s.May = p.section, &v.rights
 	return s, status
 }
 
+// statusOf returns the HTTP status for an error, which can be nil.
 func statusOf(err error) int {
 	switch {
 	case err == nil:
@@ -114,38 +119,48 @@ func statusOf(err error) int {
 		return http.StatusBadRequest
 	case errors.Is(err, tasks.ErrConflict):
 		return http.StatusConflict
-	case unanswered(err):
+	case isUnanswered(err):
 		return http.StatusServiceUnavailable
 	}
 	return http.StatusInternalServerError
 }
 
-// unanswered reports whether a request has ended without an answer of the farm.
-func unanswered(err error) bool {
+// ignoreNotFound returns nil for tasks.ErrNotFound, and any other error unchanged. It serves the
+// parts without which a page can still appear.
+func ignoreNotFound(err error) error {
+	if errors.Is(err, tasks.ErrNotFound) {
+		return nil
+	}
+	return err
+}
+
+// isUnanswered reports whether a request has ended without an answer of the farm.
+func isUnanswered(err error) bool {
 	return errors.Is(err, tasks.ErrUnavailable) || errors.Is(err, tasks.ErrClosed) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
 }
 
 func servePage(w http.ResponseWriter, r *http.Request, p pageRoute, v *visit) {
-	s, status := p.open(r.Context(), v)
+	s, status := p.loadScreen(r.Context(), v)
 	s.Notice = v.notices.get(v.arg("notice"))
 	writeScreen(w, status, s)
 }
 
 // actionFunc changes the farm. It returns the address of the next page, also after an error, and
 // the message for a success.
-type actionFunc func(context.Context, *visit) (next, done string, err error)
+type actionFunc func(context.Context, *visit) (next, message string, err error)
 
 func serveAction(w http.ResponseWriter, r *http.Request, act actionFunc, v *visit) {
 	ctx, cancel := context.WithTimeout(r.Context(), actionTimeout)
 	defer cancel()
 	next, message, err := act(ctx, v)
 	v.answers.clear()
-	if unanswered(err) {
+	if isUnanswered(err) {
 		message = "The farm has not answered in time. The change may still take effect."
 	} else if err != nil {
 		message = clip(err.Error(), maxMessage)
 	}
 	outcome := notice{Text: message, Bad: err != nil}
+	// Keep what the user has typed, so that the next page can offer it for correction.
 	if form := r.PostForm.Encode(); outcome.Bad && len(form) <= maxMessage {
 		outcome.Form = form
 	}
@@ -181,28 +196,29 @@ type paged[T any] struct {
 	Pager pager
 }
 
-// pageOf returns the rows that the argument "from" selects.
-func pageOf[T any](v *visit, here string, all []T) (paged[T], error) {
+// paginate returns the rows that the argument "from" selects. here is the address of the first
+// page.
+func paginate[T any](v *visit, here string, all []T) (paged[T], error) {
 	from, err := v.number("from")
 	p := newPager(here, from, PageRows, len(all))
-	return paged[T]{all[p.First-1 : p.Last], p}, err
+	return paged[T]{Rows: all[p.First-1 : p.Last], Pager: p}, err
 }
 
-// together loads parts of a page at the same time, so that their requests share messages. It
-// returns the error of the first part that has one.
-func together(parts ...func() error) error {
+// loadInParallel loads parts of a page at the same time, so that the client can batch their
+// requests. It returns the error of the first part that has one.
+func loadInParallel(parts ...func() error) error {
 	errs := make([]error, len(parts))
 	var running sync.WaitGroup
 	for i, load := range parts {
-		running.Go(func() { errs[i] = guarded(load) })
+		running.Go(func() { errs[i] = catchPanic(load) })
 	}
 	running.Wait()
 	return cmp.Or(errs...)
 }
 
-// guarded turns a panic of load into an error. The pages can run in the process of a node, and
+// catchPanic turns a panic of load into an error. The pages can run in the process of a node, and
 // package http protects only the goroutine of the request.
-func guarded(load func() error) (err error) {
+func catchPanic(load func() error) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			slog.Error("a page of the dashboard has panicked", "panic", p, "stack", string(debug.Stack()))

@@ -22,6 +22,7 @@ func servePicture(w http.ResponseWriter, r *http.Request, v *visit) {
 	_, _ = w.Write(file) // an error means that the browser has left
 }
 
+// loadPicture returns the value that the arguments of the visit name, as an image file.
 func loadPicture(ctx context.Context, v *visit) ([]byte, error) {
 	release, err := reserveValue(ctx)
 	if err != nil {

@@ -10,45 +10,47 @@ import (
 )
 
 func queuesPage(ctx context.Context, v *visit) (*screen, error) {
-	all, err := cached(ctx, v.account, "queues", briefly, v.client.Queues)
+	all, err := cached(ctx, v.account, "queues", shortTTL, v.client.Queues)
 	if err != nil {
 		return nil, err
 	}
-	list, err := pageOf(v, "queues", all)
-	return &screen{Title: "Queues", Command: "farm queue list", Every: paceFor(len(all)), Data: list}, err
+	list, err := paginate(v, "queues", all)
+	return &screen{Title: "Queues", Command: "farm queue list", Every: refreshFor(len(all)), Data: list}, err
 }
 
 func queuePage(ctx context.Context, v *visit) (*screen, error) {
 	name := cmp.Or(v.arg("name"), tasks.DefaultQueue)
 	q, err := v.client.Queue(ctx, name)
-	return &screen{Title: "Queue " + name, Command: command("queue show", name), Every: normalPace, Data: q}, err
+	return &screen{Title: "Queue " + name, Command: command("queue show", name), Every: normalRefresh, Data: q}, err
 }
 
-func pauseQueue(ctx context.Context, v *visit) (next, done string, err error) {
+func pauseQueue(ctx context.Context, v *visit) (next, message string, err error) {
 	name := v.arg("name")
 	return address("queue", "name", name), "The queue is paused. Running attempts continue.", v.client.PauseQueue(ctx, name)
 }
 
-func resumeQueue(ctx context.Context, v *visit) (next, done string, err error) {
+func resumeQueue(ctx context.Context, v *visit) (next, message string, err error) {
 	name := v.arg("name")
 	return address("queue", "name", name), "The queue starts tasks again.", v.client.ResumeQueue(ctx, name)
 }
 
-func limitQueue(ctx context.Context, v *visit) (next, done string, err error) {
+// limitQueue saves the limits of a queue, and those for each of its keys.
+func limitQueue(ctx context.Context, v *visit) (next, message string, err error) {
 	next = address("queue", "name", v.arg("name"))
 	var change tasks.QueueChange
-	if change.Concurrency, change.Rate, err = v.limits(""); err != nil {
+	if change.Concurrency, change.Rate, err = v.queueLimits(""); err != nil {
 		return next, "", err
 	}
-	if change.KeyConcurrency, change.KeyRate, err = v.limits("key-"); err != nil {
+	if change.KeyConcurrency, change.KeyRate, err = v.queueLimits("key-"); err != nil {
 		return next, "", err
 	}
 	_, err = v.client.SetQueue(ctx, v.arg("name"), change)
 	return next, "The limits are saved.", err
 }
 
-// limits reads the limits whose fields begin with prefix. An empty field is no limit.
-func (v *visit) limits(prefix string) (*int, *tasks.Rate, error) {
+// queueLimits returns the concurrency and the rate from the form fields whose names begin with
+// prefix. An empty field means no limit.
+func (v *visit) queueLimits(prefix string) (*int, *tasks.Rate, error) {
 	concurrency, err := v.number(prefix + "concurrency")
 	if err != nil {
 		return nil, nil, err

@@ -6,9 +6,10 @@ import (
 	"farm/internal/work/problem"
 )
 
-// remedy is the remedy of a problem, as a page shows it.
+// remedy is the advice for a problem of the farm, as a page shows it: a text, a command, and a link
+// to the page that can replace the command.
 type remedy struct {
-	Lead    string
+	Lead    string   // the text before the command
 	Command []string // parts in which no line may break, such as "--state failed"
 	Address string   // of the page with the same facts as the command's output, or empty
 }

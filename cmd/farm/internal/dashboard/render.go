@@ -27,18 +27,23 @@ func templateOf(page string) (*template.Template, error) {
 	if t, ok := known.(*template.Template); ok {
 		return t, nil
 	}
-	t, err := template.New(page).Funcs(template.FuncMap{
-		"address": address, "ago": ago, "bytes": byteSize, "button": newButton, "count": count, "duration": duration, "join": strings.Join,
-		"labels": labelTexts, "line": firstLine, "failure": failureLine, "options": optionLines, "sentence": sentence, "last": last, "plural": plural, "sections": sections, "since": time.Since, "stamp": stamp, "version": staticVersion,
-		"cpus": cpuCount, "processorTime": processorTime, "usage": usageText, "settings": settingLines, "caution": cautionText, "remedy": newRemedy, "process": processID,
-	}).ParseFS(files, "templates/layout.html", "templates/parts.html", "templates/jobworkers.html", "templates/"+page+".html")
+	funcs := template.FuncMap{
+		"address": address, "ago": ago, "button": newButton, "bytes": byteSize, "caution": cautionText,
+		"count": count, "cpus": cpuCount, "duration": duration, "failure": failureLine, "join": strings.Join,
+		"labels": labelTexts, "last": last, "line": firstLine, "options": optionLines, "plural": plural,
+		"process": processID, "processorTime": processorTime, "remedy": newRemedy, "sections": sections,
+		"sentence": sentence, "settings": settingLines, "since": time.Since, "stamp": stamp,
+		"usage": usageText, "version": staticVersion,
+	}
+	t, err := template.New(page).Funcs(funcs).ParseFS(files, "templates/layout.html", "templates/parts.html", "templates/jobworkers.html", "templates/"+page+".html")
 	if err == nil {
 		templates.Store(page, t)
 	}
 	return t, err
 }
 
-// render returns a part of a screen as HTML: "document" or "main".
+// render returns a part of a screen as HTML: "document" is the whole page, and "main" is the
+// content that a live update replaces.
 func render(s *screen, part string) ([]byte, error) {
 	t, err := templateOf(s.template)
 	if err != nil {
@@ -92,7 +97,7 @@ type button struct {
 }
 
 func newButton(label, action string, question ...string) button {
-	return button{label, action, strings.Join(question, "")}
+	return button{Label: label, Action: action, Question: strings.Join(question, "")}
 }
 
 // ID returns the ID of the element with the question.

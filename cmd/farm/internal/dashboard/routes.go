@@ -1,6 +1,7 @@
 package dashboard
 
-// pages are the answers to GET, by path.
+// pages are the answers to GET, by path. Each has its template, its section of the navigation, and
+// the function that loads its data.
 var pages = map[string]pageRoute{
 	"":            {"overview", "Overview", overviewPage},
 	"tasks":       {"tasks", "Tasks", tasksPage},
@@ -41,7 +42,7 @@ var actions = map[string]actionFunc{
 	"job-cancel":      cancelJob,
 	"job-remove":      removeJob,
 	"loop-stop":       stopLoop,
-	"loop-cut":        cutRound,
+	"loop-cut":        cancelRound,
 	"loop-retry":      retryLoop,
 	"ns-exec":         execCell,
 	"ns-restore":      restoreNamespace,

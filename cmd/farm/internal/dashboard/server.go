@@ -30,24 +30,25 @@ type Setup struct {
 
 // Server is the http.Handler of the dashboard.
 type Server struct {
-	ctx       context.Context
-	public    *url.URL // Setup.URL; its path ends with a slash
-	nodes     []string
-	cookie    string // name of the cookie; unique, because all ports of a host share cookies
-	origins   http.CrossOriginProtection
-	logins    *loginTable
-	dialing   chan struct{} // has one element for each token that is being checked
-	downloads chan struct{} // has one element for each download
+	ctx           context.Context
+	publicURL     *url.URL // Setup.URL; its path ends with a slash
+	nodes         []string
+	cookieName    string // name of the cookie; unique, because all ports of a host share cookies
+	origins       http.CrossOriginProtection
+	logins        *loginTable
+	dialSlots     chan struct{} // has one element for each token that is being checked
+	downloadSlots chan struct{} // has one element for each download
 }
 
 // New returns a server. Its streams, connections and changes of many tasks end with ctx.
 func New(ctx context.Context, setup Setup) *Server {
 	s := &Server{
-		ctx: ctx, public: folderURL(cmp.Or(setup.URL, &url.URL{})), nodes: setup.Nodes, cookie: "farm-" + rand.Text()[:8],
-		logins: newLoginTable(), dialing: make(chan struct{}, maxDialing), downloads: make(chan struct{}, MaxDownloads),
+		ctx: ctx, publicURL: folderURL(cmp.Or(setup.URL, &url.URL{})), nodes: setup.Nodes, cookieName: "farm-" + rand.Text()[:8],
+		logins: newLoginTable(), dialSlots: make(chan struct{}, maxDialing), downloadSlots: make(chan struct{}, MaxDownloads),
 	}
-	// A proxy can replace the Host header. The only error is a missing URL.
-	_ = s.origins.AddTrustedOrigin(s.public.Scheme + "://" + s.public.Host)
+	// A proxy can replace the Host header, so trust the public origin by its name. This fails only
+	// without Setup.URL, and then there is no such origin.
+	_ = s.origins.AddTrustedOrigin(s.publicURL.Scheme + "://" + s.publicURL.Host)
 	go s.logins.expireUntil(ctx)
 	return s
 }
@@ -55,12 +56,21 @@ func New(ctx context.Context, setup Setup) *Server {
 // ParseURL checks the address of a dashboard, and returns it with a slash at its end.
 func ParseURL(text string) (*url.URL, error) {
 	u, err := url.Parse(text)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || u.User != nil || u.RawQuery != "" || u.Fragment != "" {
+	if err != nil || !isBareHTTP(u) {
 		return nil, fmt.Errorf("%w: %q must have the form https://HOST/PATH", tasks.ErrInvalid, text)
 	}
 	return folderURL(u), nil
 }
 
+// isBareHTTP reports whether an address has the scheme http or https and a host, but no user, query
+// or fragment.
+func isBareHTTP(u *url.URL) bool {
+	isHTTP := u.Scheme == "http" || u.Scheme == "https"
+	return isHTTP && u.Hostname() != "" && u.User == nil && u.RawQuery == "" && u.Fragment == ""
+}
+
+// folderURL returns an address with its host in lower case, and a clean path that ends with a
+// slash.
 func folderURL(u *url.URL) *url.URL {
 	return &url.URL{Scheme: u.Scheme, Host: strings.ToLower(u.Host), Path: strings.TrimSuffix(path.Clean("/"+u.Path), "/") + "/"}
 }
@@ -79,14 +89,14 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	for name, value := range securityHeaders {
 		w.Header().Set(name, value)
 	}
-	name, ok := strings.CutPrefix(r.URL.Path, s.public.Path)
+	name, ok := strings.CutPrefix(r.URL.Path, s.publicURL.Path)
 	if !ok { // a proxy has removed the prefix
 		name = strings.TrimPrefix(r.URL.Path, "/")
 	}
 	switch {
 	case !s.knowsHost(hostOf(r)):
 		http.Error(w, `The dashboard does not know this host name. Use the IP address, or set "farm node --dashboard-url".`, http.StatusMisdirectedRequest)
-	case s.origins.Check(r) != nil || foreignRead(r):
+	case s.origins.Check(r) != nil || isCrossSiteRead(r):
 		http.Error(w, "The dashboard refuses requests from other sites.", http.StatusForbidden)
 	case r.Method == http.MethodGet || r.Method == http.MethodHead:
 		s.get(w, r, name)
@@ -104,45 +114,48 @@ func hostOf(r *http.Request) string { return strings.ToLower((&url.URL{Host: r.H
 // the name of a foreign site leads to this server.
 func (s *Server) knowsHost(host string) bool {
 	_, err := netip.ParseAddr(host)
-	return err == nil || host == "localhost" || host != "" && host == s.public.Hostname()
+	isIP := err == nil
+	return isIP || host == "localhost" || (host != "" && host == s.publicURL.Hostname())
 }
 
 func isLoopback(host string) bool {
 	addr, err := netip.ParseAddr(host)
-	return host == "localhost" || err == nil && addr.IsLoopback()
+	return host == "localhost" || (err == nil && addr.IsLoopback())
 }
 
-// foreignRead reports whether another origin requests data or embeds a page. It may link to a page.
-func foreignRead(r *http.Request) bool {
+// isCrossSiteRead reports whether another origin requests data or embeds a page. It may link to a
+// page.
+func isCrossSiteRead(r *http.Request) bool {
 	site := r.Header.Get("Sec-Fetch-Site")
 	return (site == "cross-site" || site == "same-site") && r.Header.Get("Sec-Fetch-Dest") != "document"
 }
 
+// get serves a GET request. name is its path below the folder of the dashboard.
 func (s *Server) get(w http.ResponseWriter, r *http.Request, name string) {
-	p, isPage := pages[name]
-	d, isDownload := downloads[name]
+	page, isPage := pages[name]
+	file, isDownload := downloads[name]
 	user := s.loginOf(r)
 	switch {
 	case strings.HasPrefix(name, "static/"):
 		serveStatic(w, r, name)
 	case name == "login":
 		s.showLogin(w, r, http.StatusOK, "")
-	case !isPage && r.URL.Path+"/" == s.public.Path: // the address lacks its final slash
-		redirect(w, s.public.EscapedPath())
+	case !isPage && r.URL.Path+"/" == s.publicURL.Path: // the address lacks its final slash
+		redirect(w, s.publicURL.EscapedPath())
 	case !isPage && !isDownload && name != "picture":
 		http.Error(w, "The dashboard has no such page.", http.StatusNotFound)
-	case user == nil && isOfOtherProcess(r): // a restart has ended the login of an open page
+	case user == nil && isFromOtherProcess(r): // a restart has ended the login of an open page
 		serveRestart(w)
 	case user == nil:
 		s.showLogin(w, r, http.StatusUnauthorized, "")
 	case isDownload:
-		s.serveDownload(w, r, d, newVisit(user, r))
+		s.serveDownload(w, r, file, newVisit(user, r))
 	case name == "picture":
 		servePicture(w, r, newVisit(user, r))
 	case r.Header.Get("Accept") == eventStream:
-		serveUpdates(w, r, p, newVisit(user, r))
+		serveUpdates(w, r, page, newVisit(user, r))
 	default:
-		servePage(w, r, p, newVisit(user, r))
+		servePage(w, r, page, newVisit(user, r))
 	}
 }
 
@@ -165,7 +178,7 @@ func (s *Server) post(w http.ResponseWriter, r *http.Request, name string) {
 	case name == "logout":
 		s.signOut(w, r, user)
 	default:
-		serveAction(w, r, actions[name], &visit{user, r.Form})
+		serveAction(w, r, actions[name], &visit{login: user, args: r.Form})
 	}
 }
 

@@ -111,7 +111,7 @@ func TestLinkWorksOnce(t *testing.T) {
 	f := sharedFarm(t)
 	_, code, _ := strings.Cut(must(f.pages.Link(t.Context(), f.Client))(t), "#")
 	first, second := f.stranger(t), f.stranger(t)
-	if status, _ := second.get("", "Cookie", f.pages.cookie+"="+code); status != http.StatusUnauthorized {
+	if status, _ := second.get("", "Cookie", f.pages.cookieName+"="+code); status != http.StatusUnauthorized {
 		t.Errorf("the code as a cookie: %d", status)
 	}
 	answer := first.send(http.MethodPost, "login", url.Values{"code": {code}})
@@ -119,7 +119,7 @@ func TestLinkWorksOnce(t *testing.T) {
 	if status, _ := first.read(answer); status != http.StatusOK || !cookie.HttpOnly || cookie.SameSite != http.SameSiteLaxMode {
 		t.Errorf("first use: %d, %v", status, cookie)
 	}
-	if sent := first.client.Jar.Cookies(f.pages.public.JoinPath("../other")); len(sent) > 0 {
+	if sent := first.client.Jar.Cookies(f.pages.publicURL.JoinPath("../other")); len(sent) > 0 {
 		t.Errorf("other paths receive %v", sent)
 	}
 	// The server could find the token of this farm by itself, so an empty form is a case too.

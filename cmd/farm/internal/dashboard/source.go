@@ -39,7 +39,7 @@ func markSource(source string, failure *tasks.TaskError) (lines []sourceLine) {
 			continue
 		}
 		if line > len(lines) { // something is missing at the end
-			line, column = len(lines), len(source)+1
+			line, column = len(lines), len(source)+1 // mark limits the column to the line
 		}
 		_, text, _ := strings.Cut(message, ": ")
 		lines[line-1].mark(column-1, strings.TrimSpace(text))
@@ -47,7 +47,8 @@ func markSource(source string, failure *tasks.TaskError) (lines []sourceLine) {
 	return lines
 }
 
-// mark adds an error at a byte of the line.
+// mark adds an error at a byte offset of the line. The first error splits the line, which is all in
+// Before until then, around the word or character at that offset.
 func (l *sourceLine) mark(at int, message string) {
 	l.Errors = append(l.Errors, message)
 	if len(l.Errors) > 1 {
@@ -55,11 +56,12 @@ func (l *sourceLine) mark(at int, message string) {
 	}
 	at = min(at, len(l.Before))
 	rest := l.Before[at:]
-	word := len(rest) - len(strings.TrimLeftFunc(rest, func(r rune) bool { return r == '_' || unicode.IsLetter(r) || unicode.IsDigit(r) }))
-	if word == 0 {
-		_, word = utf8.DecodeRuneInString(rest)
+	isWordRune := func(r rune) bool { return r == '_' || unicode.IsLetter(r) || unicode.IsDigit(r) }
+	wordLen := len(rest) - len(strings.TrimLeftFunc(rest, isWordRune))
+	if wordLen == 0 {
+		_, wordLen = utf8.DecodeRuneInString(rest)
 	}
-	l.Before, l.Marked, l.After = l.Before[:at], rest[:word], rest[word:]
+	l.Before, l.Marked, l.After = l.Before[:at], rest[:wordLen], rest[wordLen:]
 	l.Offset += utf16Length(l.Before)
 }
 

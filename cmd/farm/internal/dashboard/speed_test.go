@@ -24,7 +24,7 @@ func median(values []float64) float64 {
 func BenchmarkPages(b *testing.B) {
 	f := sharedFarm(b)
 	u := f.signIn(b, f.nodes.Token())
-	answers := &f.pages.logins.find(u.client.Jar.Cookies(f.pages.public)[0].Value).answers
+	answers := &f.pages.logins.find(u.client.Jar.Cookies(f.pages.publicURL)[0].Value).answers
 	measure := func(name, path string) {
 		b.Run(name, func(b *testing.B) {
 			u.t = b
@@ -105,6 +105,6 @@ func (f *sampleFarm) callsPerSecond(b *testing.B) float64 {
 		}
 		return err
 	}
-	check(b, together(slices.Repeat([]func() error{caller}, 256)...))
+	check(b, loadInParallel(slices.Repeat([]func() error{caller}, 256)...))
 	return float64(calls.Load()) / time.Since(start).Seconds()
 }

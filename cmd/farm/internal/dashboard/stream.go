@@ -11,17 +11,20 @@ import (
 	"farm/tasks"
 )
 
+// The task stream is a chart of recent attempts. Each attempt is a bar on a time axis, in a lane (a
+// row) of its worker. The window is the length of time that the chart covers.
+
 const (
 	// MaxBars is the number of attempts in the task stream. It prefers running, failed and long
 	// ones.
 	MaxBars = 500
 
-	maxIdleLanes   = 16 // rows of a worker up to which the task stream shows unused slots
-	maxIdleWorkers = 20 // workers up to which it shows them
-	slowestBars    = 10 // rows of the table below it
-	barColours     = 5  // colours for kinds of work; the stylesheet defines them
-	laneHeight     = 22 // pixels
-	minBarPercent  = 0.15
+	maxIdleLanes   = 16   // rows of a worker up to which the task stream shows unused slots
+	maxIdleWorkers = 20   // workers up to which it shows unused slots
+	slowestBars    = 10   // rows of the table of the slowest attempts
+	barColours     = 5    // colours for kinds of work; the stylesheet defines them
+	laneHeight     = 22   // pixels
+	minBarPercent  = 0.15 // least width of a bar
 	axisIntervals  = 4
 	shortestWindow = 10 * time.Millisecond
 )
@@ -63,71 +66,75 @@ func (b streamBar) Tip() string {
 
 func streamPage(ctx context.Context, v *visit) (*screen, error) {
 	form := filterForm{"job": v.arg("job"), "queue": v.arg("queue"), "worker": v.arg("worker")}
-	f := tasks.AttemptFilter{Job: form["job"], Queue: form["queue"], Worker: form["worker"], Limit: MaxBars}
+	filter := tasks.AttemptFilter{Job: form["job"], Queue: form["queue"], Worker: form["worker"], Limit: MaxBars}
+	// By default, the stream of a job has no limit of time. Below, an empty window means that.
 	window := v.arg("window")
-	if window == "" && f.Job == "" {
+	if window == "" && filter.Job == "" {
 		window = "2m"
 	} else if window == "all" {
 		window = ""
 	}
 	var err error
-	if f.Window, err = time.ParseDuration(cmp.Or(window, "0")); err != nil || f.Window < 0 {
+	if filter.Window, err = time.ParseDuration(cmp.Or(window, "0")); err != nil || filter.Window < 0 {
 		return nil, fmt.Errorf("%w: the window %.40q is not a duration such as 2m", tasks.ErrInvalid, window)
 	}
-	d, err := cached(ctx, v.account, address(form.At("stream"), "window", window), briefly, func(ctx context.Context) (*streamData, error) {
-		h, err := v.health(ctx)
+	d, err := cached(ctx, v.account, address(form.At("stream"), "window", window), shortTTL, func(ctx context.Context) (*streamData, error) {
+		health, err := v.health(ctx)
 		if err != nil {
 			return nil, err
 		}
-		line, err := v.client.Attempts(ctx, f)
+		timeline, err := v.client.Attempts(ctx, filter)
 		if err != nil {
 			return nil, err
 		}
-		d := layOutStream(line, f.Window, h.Workers)
+		d := layOutStream(timeline, filter.Window, health.Workers)
 		d.Filter, d.Window, d.Windows = form, window, streamWindows
 		return d, nil
 	})
-	return &screen{Title: "Task stream", Command: command("task list", form.With("since", window).flags()...), Every: normalPace, Data: d}, err
+	return &screen{Title: "Task stream", Command: command("task list", form.With("since", window).flags()...), Every: normalRefresh, Data: d}, err
 }
 
-// layOutStream places attempts on an axis that reaches from the first start to the last end.
-func layOutStream(line *tasks.Timeline, window time.Duration, workers []tasks.WorkerStatus) *streamData {
-	d := &streamData{Shown: len(line.Attempts), Omitted: line.Omitted}
-	if d.Shown == 0 {
-		return d
+// layOutStream places attempts on an axis that reaches from the first start to the last end. A
+// window above 0 cuts off the beginning.
+func layOutStream(timeline *tasks.Timeline, window time.Duration, workers []tasks.WorkerStatus) *streamData {
+	data := &streamData{Shown: len(timeline.Attempts), Omitted: timeline.Omitted}
+	if data.Shown == 0 {
+		return data
 	}
-	bars := make([]streamBar, d.Shown)
-	for i, a := range line.Attempts {
-		a.Ended = cmp.Or(a.Ended, line.Time)
+	bars := make([]streamBar, data.Shown)
+	for i, a := range timeline.Attempts {
+		a.Ended = cmp.Or(a.Ended, timeline.Time) // a running attempt reaches to the present
 		bars[i] = streamBar{AttemptSpan: a, Work: workOf(a), Took: a.Ended.Sub(a.Started)}
 	}
-	d.Start = bars[0].Started
-	d.End = slices.MaxFunc(bars, func(a, b streamBar) int { return a.Ended.Compare(b.Ended) }).Ended
-	if edge := line.Time.Add(-window); window > 0 && d.Start.Before(edge) {
-		d.Start = edge
+	data.Start = bars[0].Started
+	data.End = slices.MaxFunc(bars, func(a, b streamBar) int { return a.Ended.Compare(b.Ended) }).Ended
+	if edge := timeline.Time.Add(-window); window > 0 && data.Start.Before(edge) {
+		data.Start = edge
 	}
-	d.Forgotten = line.Complete.After(d.Start) // the node knows all attempts only since Complete
-	span := max(d.End.Sub(d.Start), shortestWindow)
+	data.Forgotten = timeline.Complete.After(data.Start) // the node knows all attempts only since Complete
+	span := max(data.End.Sub(data.Start), shortestWindow)
 	for i := range axisIntervals {
-		d.Axis = append(d.Axis, duration(span*time.Duration(i+1)/axisIntervals))
+		data.Axis = append(data.Axis, duration(span*time.Duration(i+1)/axisIntervals))
 	}
-	d.Legend = colourBars(bars)
-	percent := func(t time.Time) float64 { return max(100*float64(t.Sub(d.Start))/float64(span), 0) }
-	byWorker, slots := map[string][]streamBar{}, map[string]int{}
+	data.Legend = colourBars(bars)
+	percent := func(t time.Time) float64 { return max(100*float64(t.Sub(data.Start))/float64(span), 0) }
+	byWorker := map[string][]streamBar{}
 	for _, b := range bars {
 		left := min(percent(b.Started), 100-minBarPercent)
 		b.X, b.Width = fmt.Sprintf("%.2f%%", left), fmt.Sprintf("%.2f%%", max(percent(b.Ended)-left, minBarPercent))
 		byWorker[b.Worker] = append(byWorker[b.Worker], b)
 	}
+	slots := map[string]int{}
 	for _, w := range workers {
 		slots[w.ID] = w.Slots
 	}
+	showIdle := len(byWorker) <= maxIdleWorkers
 	for _, id := range slices.Sorted(maps.Keys(byWorker)) {
-		d.Workers = append(d.Workers, packLanes(id, slots[id], byWorker[id], len(byWorker) <= maxIdleWorkers))
+		data.Workers = append(data.Workers, packLanes(id, slots[id], byWorker[id], showIdle))
 	}
 	slices.SortStableFunc(bars, func(a, b streamBar) int { return cmp.Compare(b.Took, a.Took) })
-	d.Slowest = bars[:min(len(bars), slowestBars)]
-	return d
+	data.Slowest = bars[:min(len(bars), slowestBars)]
+	return data
 }
 
 func workOf(a tasks.AttemptSpan) string {
@@ -140,7 +147,8 @@ func workOf(a tasks.AttemptSpan) string {
 	return "other tasks"
 }
 
-// colourBars gives each kind of work a colour, and returns the legend.
+// colourBars sets the CSS class of each bar, and returns the legend. The first barColours kinds of
+// work get colours of their own. Attempts that have failed or had no effect have fixed colours.
 func colourBars(bars []streamBar) (legend []streamBar) {
 	classes := map[string]string{}
 	for _, b := range bars {
@@ -171,26 +179,28 @@ func colourBars(bars []streamBar) (legend []streamBar) {
 }
 
 // packLanes puts each bar into the first free row, because farm does not record the slot of an
-// attempt. bars are sorted by start. slots is 0 for a worker that has left. idle adds rows for
+// attempt. bars are sorted by start. slots is 0 for a worker that has left. showIdle adds rows for
 // unused slots.
-func packLanes(id string, slots int, bars []streamBar, idle bool) workerLanes {
-	var ends []time.Time
+func packLanes(id string, slots int, bars []streamBar, showIdle bool) workerLanes {
+	var laneEnds []time.Time
 	for i, b := range bars {
-		lane := slices.IndexFunc(ends, func(end time.Time) bool { return !end.After(b.Started) })
-		switch {
-		case lane >= 0: // a free row
-		case slots == 0 || len(ends) < slots:
-			lane, ends = len(ends), append(ends, b.Ended)
-		default: // all slots seem busy, because the times are not exact; take the row that ends first
-			lane = slices.Index(ends, slices.MinFunc(ends, time.Time.Compare))
+		lane := slices.IndexFunc(laneEnds, func(end time.Time) bool { return !end.After(b.Started) })
+		if lane < 0 { // no row is free
+			if slots == 0 || len(laneEnds) < slots {
+				lane = len(laneEnds)
+				laneEnds = append(laneEnds, b.Ended)
+			} else { // all slots seem busy, because the times are not exact; take the row that ends first
+				lane = slices.Index(laneEnds, slices.MinFunc(laneEnds, time.Time.Compare))
+			}
 		}
-		if b.Ended.After(ends[lane]) {
-			ends[lane] = b.Ended
+		if b.Ended.After(laneEnds[lane]) {
+			laneEnds[lane] = b.Ended
 		}
 		bars[i].Y = lane * laneHeight
 	}
-	if !idle {
-		return workerLanes{id, laneHeight * len(ends), bars}
+	lanes := len(laneEnds)
+	if showIdle {
+		lanes = max(lanes, min(slots, maxIdleLanes))
 	}
-	return workerLanes{id, laneHeight * max(len(ends), min(slots, maxIdleLanes)), bars}
+	return workerLanes{ID: id, Height: laneHeight * lanes, Bars: bars}
 }

@@ -22,7 +22,7 @@ type tailSet struct {
 
 // outputTail is the newest output of an attempt.
 type outputTail struct {
-	idle    *time.Timer
+	idle    *time.Timer // ends the tail after tailIdle; each reader resets it
 	attempt int
 	text    []byte
 	cut     bool // the beginning is missing
@@ -32,8 +32,8 @@ type outputTail struct {
 func (a *account) liveOutput(task *tasks.Info) string {
 	a.tails.mu.Lock()
 	defer a.tails.mu.Unlock()
-	t := a.tails.byTask[task.ID]
-	if t == nil {
+	tail := a.tails.byTask[task.ID]
+	if tail == nil {
 		if len(a.tails.byTask) >= maxTails {
 			return "(Too many pages follow running tasks. Close some of them.)"
 		}
@@ -41,16 +41,16 @@ func (a *account) liveOutput(task *tasks.Info) string {
 			a.tails.byTask = map[string]*outputTail{}
 		}
 		ctx, cancel := context.WithCancel(a.ctx)
-		t = &outputTail{idle: time.AfterFunc(tailIdle, cancel)}
-		a.tails.byTask[task.ID] = t
-		go a.tails.follow(ctx, a.client, task.ID, t)
+		tail = &outputTail{idle: time.AfterFunc(tailIdle, cancel)}
+		a.tails.byTask[task.ID] = tail
+		go a.tails.follow(ctx, a.client, task.ID, tail)
 	}
-	t.idle.Reset(tailIdle)
-	text := strings.ToValidUTF8(string(t.text), "\uFFFD")
+	tail.idle.Reset(tailIdle)
+	text := strings.ToValidUTF8(string(tail.text), "\uFFFD")
 	switch {
-	case t.attempt != task.Attempt:
+	case tail.attempt != task.Attempt: // no output of this attempt has arrived
 		return ""
-	case t.cut:
+	case tail.cut:
 		return "…" + text
 	}
 	return text

@@ -19,6 +19,7 @@ const (
 	maxNamespaces = 16 // namespaces of a task in which its page looks for changes
 )
 
+// taskData is the data for the page of one task.
 type taskData struct {
 	*tasks.Info
 	Outcome  taskOutcome
@@ -44,6 +45,7 @@ type taskOutcome struct {
 	Result         *display
 }
 
+// outcomeOf returns the output, the error and the result of a task, each cut at textLimit bytes.
 func (v *visit) outcomeOf(t *tasks.Info, textLimit int) taskOutcome {
 	o := taskOutcome{
 		Stdout: clip(t.Stdout, textLimit), Stderr: clip(t.Stderr, textLimit),
@@ -65,11 +67,12 @@ func resultDisplay(t *tasks.Info, textLimit int) *display {
 	if size := listBytes(t); size > MaxValueBytes {
 		return &display{Note: "The results have " + byteSize(size) + "."}
 	}
+	value := shownJSON(&tasks.Variable{JSON: resultOf(t), Type: t.Type, Shown: t.Shown})
 	var text string
-	switch value := shownJSON(&tasks.Variable{JSON: resultOf(t), Type: t.Type, Shown: t.Shown}); {
+	switch {
 	case t.Missing != "": // Missing says why the value has no JSON, and Shown has a part of it
 		return &display{Text: clip(t.Shown, maxMessage), Note: t.Missing}
-	case t.Kind == "command" && json.Unmarshal(value, &text) == nil:
+	case t.Kind == "command" && json.Unmarshal(value, &text) == nil: // its standard output, as a JSON string
 		return &display{Text: clip(text, textLimit)}
 	case len(value) > maxPreviewBytes && !isPicture(value, t.Type):
 		return &display{Text: present.JSONText(value, maxLine), Note: "The result has " + byteSize(int64(len(value))) + "."}
@@ -123,70 +126,67 @@ func attachmentsOf(list ...attachment) []attachment {
 	return slices.DeleteFunc(list, func(a attachment) bool { return a.Bytes == 0 })
 }
 
+// inputOf returns the code and the input of a task, or nil if the farm no longer keeps them.
 func (v *visit) inputOf(ctx context.Context, t *tasks.Info) (*shownInput, error) {
-	return cached(ctx, v.account, address("input", "id", t.ID, "at", stamp(t.Submitted)), forLong, func(ctx context.Context) (*shownInput, error) {
+	return cached(ctx, v.account, address("input", "id", t.ID, "at", stamp(t.Submitted)), longTTL, func(ctx context.Context) (*shownInput, error) {
 		in, err := v.client.TaskInput(ctx, t.ID)
 		if err != nil {
-			return nil, optional(err)
+			return nil, ignoreNotFound(err)
 		}
-		s := &shownInput{Kind: in.Kind, Call: in.Call, Source: clip(in.Source, maxText), Input: present.JSONText(in.Input, maxText), Args: labelTexts(in.Args), Files: in.Files}
-		s.Line, s.Env = clip(argv.Quote(slices.Concat(in.Command, in.Argv)), maxText), slices.Sorted(maps.Keys(in.Env)) // values can be secrets
-		s.Attachments = attachmentsOf(attachment{"Program for " + strings.Join(in.Archs, " and "), in.ProgramBytes},
+		shown := &shownInput{Kind: in.Kind, Call: in.Call, Source: clip(in.Source, maxText), Input: present.JSONText(in.Input, maxText), Args: labelTexts(in.Args), Files: in.Files}
+		shown.Line = clip(argv.Quote(slices.Concat(in.Command, in.Argv)), maxText)
+		shown.Env = slices.Sorted(maps.Keys(in.Env)) // only the names, because values can be secrets
+		shown.Attachments = attachmentsOf(attachment{"Program for " + strings.Join(in.Archs, " and "), in.ProgramBytes},
 			attachment{"Shared files", in.SharedBytes}, attachment{"Input files", in.InputBytes})
 		if n := min(len(in.Inputs), tasks.MaxChunk); n > 0 {
-			s.Inputs, s.Omitted = newGrid(int(in.First), present.NewTable(in.Inputs[:n])), len(in.Inputs)-n
+			shown.Inputs = newGrid(int(in.First), present.NewTable(in.Inputs[:n]))
+			shown.Omitted = len(in.Inputs) - n
 		}
-		return s, nil
+		return shown, nil
 	})
-}
-
-// optional returns nil if err means that the farm does not have a part of a page.
-func optional(err error) error {
-	if errors.Is(err, tasks.ErrNotFound) {
-		return nil
-	}
-	return err
 }
 
 // taskPage shows a task. Like "farm task show", it also takes the ID of a loop. A task that its
 // loop no longer keeps leads to that loop.
 func taskPage(ctx context.Context, v *visit) (*screen, error) {
-	t, err := v.client.Get(ctx, strings.TrimSpace(v.arg("id")))
+	task, err := v.client.Get(ctx, strings.TrimSpace(v.arg("id")))
 	if errors.Is(err, tasks.ErrNotFound) {
-		s, ofLoop := loopPage(ctx, v)
-		if ofLoop == nil || unanswered(ofLoop) {
-			return s, ofLoop
+		s, loopErr := loopPage(ctx, v)
+		if loopErr == nil || isUnanswered(loopErr) {
+			return s, loopErr
 		}
 	}
 	if err != nil {
 		return nil, err
 	}
-	d := &taskData{Info: t, Outcome: v.outcomeOf(t, maxText)}
-	err = together(func() (err error) {
-		d.Input, err = v.inputOf(ctx, t)
-		if d.Input != nil {
-			d.Source = markSource(d.Input.Source, t.Error)
+	data := &taskData{Info: task, Outcome: v.outcomeOf(task, maxText)}
+	err = loadInParallel(func() (err error) {
+		data.Input, err = v.inputOf(ctx, task)
+		if data.Input != nil {
+			data.Source = markSource(data.Input.Source, task.Error)
 		}
 		return err
 	}, func() error {
-		attempts, err := v.client.Attempts(ctx, tasks.AttemptFilter{Task: t.ID, Limit: PageRows})
-		d.Timeline = timelineOf(t, attempts)
-		return optional(err)
+		attempts, err := v.client.Attempts(ctx, tasks.AttemptFilter{Task: task.ID, Limit: PageRows})
+		data.Timeline = timelineOf(task, attempts)
+		return ignoreNotFound(err)
 	}, func() (err error) {
-		if t.State == tasks.Succeeded {
-			d.Children, err = v.client.Search(ctx, tasks.Filter{Parent: t.ID, Limit: maxChildren}, "")
+		if task.State == tasks.Succeeded {
+			data.Children, err = v.client.Search(ctx, tasks.Filter{Parent: task.ID, Limit: maxChildren}, "")
 		}
-		return optional(err)
-	}, func() error { return d.loadChanges(ctx, v) })
-	s := &screen{Title: "Task " + t.ID, Command: command("task show", t.ID), Data: d}
-	if t.State == tasks.Running {
-		s.Every = quickPace
-	} else if t.State != tasks.Succeeded {
-		s.Every = normalPace
+		return ignoreNotFound(err)
+	}, func() error { return data.loadChanges(ctx, v) })
+	s := &screen{Title: "Task " + task.ID, Command: command("task show", task.ID), Data: data}
+	if task.State == tasks.Running {
+		s.Every = quickRefresh
+	} else if task.State != tasks.Succeeded {
+		s.Every = normalRefresh
 	}
 	return s, err
 }
 
+// loadChanges finds the version that a succeeded task has created in its namespace, and in each
+// namespace that it imports.
 func (d *taskData) loadChanges(ctx context.Context, v *visit) error {
 	if d.State != tasks.Succeeded {
 		return nil
@@ -195,38 +195,39 @@ func (d *taskData) loadChanges(ctx context.Context, v *visit) error {
 	if d.Namespace != "" {
 		names = slices.Concat([]string{d.Namespace}, names)
 	}
-	found := make([]namespaceChanges, min(len(names), maxNamespaces))
+	changes := make([]namespaceChanges, min(len(names), maxNamespaces))
 	var loads []func() error
-	for i, name := range names[:len(found)] {
+	for i, name := range names[:len(changes)] {
 		loads = append(loads, func() error {
 			versions, err := v.client.Namespace(name).Changes(ctx)
 			if k := slices.IndexFunc(versions, func(c tasks.VersionChanges) bool { return c.Task == d.ID }); k >= 0 {
-				found[i] = namespaceChanges{name, versions[k]}
+				changes[i] = namespaceChanges{Namespace: name, VersionChanges: versions[k]}
 			}
-			return optional(err)
+			return ignoreNotFound(err)
 		})
 	}
-	err := together(loads...)
-	d.Unread = len(names) - len(found)
-	d.Changes = slices.DeleteFunc(found, func(c namespaceChanges) bool { return c.Namespace == "" })
+	err := loadInParallel(loads...)
+	d.Unread = len(names) - len(changes)
+	// An element is still empty if its namespace has no version of the task.
+	d.Changes = slices.DeleteFunc(changes, func(c namespaceChanges) bool { return c.Namespace == "" })
 	return err
 }
 
-func retryTask(ctx context.Context, v *visit) (next, done string, err error) {
-	done = "The task runs again."
-	_, err = v.client.Retry(withWarnings(ctx, &done), v.arg("id"))
-	return address("task", "id", v.arg("id")), done, err
+func retryTask(ctx context.Context, v *visit) (next, message string, err error) {
+	message = "The task runs again."
+	_, err = v.client.Retry(withWarnings(ctx, &message), v.arg("id"))
+	return address("task", "id", v.arg("id")), message, err
 }
 
-func cancelTask(ctx context.Context, v *visit) (next, done string, err error) {
+func cancelTask(ctx context.Context, v *visit) (next, message string, err error) {
 	t, err := v.client.Cancel(ctx, v.arg("id"))
 	if err == nil && t.State == tasks.Running {
-		done = "The worker stops the task."
+		message = "The worker stops the task."
 	}
-	return address("task", "id", v.arg("id")), done, err
+	return address("task", "id", v.arg("id")), message, err
 }
 
-func removeTask(ctx context.Context, v *visit) (next, done string, err error) {
+func removeTask(ctx context.Context, v *visit) (next, message string, err error) {
 	if err := v.client.Drop(ctx, v.arg("id")); err != nil {
 		return address("task", "id", v.arg("id")), "", err
 	}

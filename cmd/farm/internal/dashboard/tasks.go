@@ -12,9 +12,9 @@ import (
 type taskListData struct {
 	Filter  filterForm
 	States  []tasks.State
-	Problem string // mistake in the filter
-	Later   bool   // this is not the first page
-	Changes []anchor
+	Problem string   // mistake in the filter
+	Later   bool     // this is not the first page
+	Changes []anchor // links to the bulk changes
 	Page    *tasks.TaskPage
 	Count   *tasks.MatchCount // nil for a text search
 }
@@ -38,16 +38,19 @@ func tasksPage(ctx context.Context, v *visit) (*screen, error) {
 		d.Problem = clip(err.Error(), maxMessage)
 		return s, nil
 	}
+	isTextSearch := form["error"] != "" || (d.Page != nil && d.Page.Examined > 0)
 	switch {
-	case form["error"] != "" || d.Page != nil && d.Page.Examined > 0: // a text search reads many tasks, so only the user repeats it
+	case isTextSearch: // it reads many tasks, so only the user repeats it
+		s.Every = 0
 	case form["waiting"] != "" || form["state"] == string(tasks.Retrying): // the node may have to look at each queued task
-		s.Every = slowPace
+		s.Every = slowRefresh
 	default:
-		s.Every = normalPace
+		s.Every = normalRefresh
 	}
 	return s, err
 }
 
+// search loads one page of the matching tasks, and counts all matches if that is cheap.
 func (d *taskListData) search(ctx context.Context, v *visit) error {
 	filter, err := d.Filter.parse(time.Now())
 	if err != nil {
@@ -55,15 +58,17 @@ func (d *taskListData) search(ctx context.Context, v *visit) error {
 	}
 	filter.Limit = PageRows
 	cursor := v.arg("cursor")
-	d.Page, err = cached(ctx, v.account, address(d.Filter.At("tasks"), "cursor", cursor), briefly, func(ctx context.Context) (*tasks.TaskPage, error) {
+	d.Page, err = cached(ctx, v.account, address(d.Filter.At("tasks"), "cursor", cursor), shortTTL, func(ctx context.Context) (*tasks.TaskPage, error) {
 		return v.client.Search(ctx, filter, cursor)
 	})
+	if err != nil {
+		return err
+	}
 	switch {
-	case err != nil:
-	case cursor == "" && d.Page.Next == "":
+	case cursor == "" && d.Page.Next == "": // the page has all matches
 		d.Count = &tasks.MatchCount{Tasks: len(d.Page.Tasks)}
 	case filter.ErrorText == "" && d.Page.Examined == 0: // only a cheap filter is counted
-		d.Count, err = cached(ctx, v.account, d.Filter.At("count"), slowPace, func(ctx context.Context) (*tasks.MatchCount, error) {
+		d.Count, err = cached(ctx, v.account, d.Filter.At("count"), slowRefresh, func(ctx context.Context) (*tasks.MatchCount, error) {
 			return v.client.Count(ctx, filter, "")
 		})
 	}

@@ -20,16 +20,19 @@ type milestone struct {
 }
 
 // timelineOf returns the history of a task. attempts can be nil.
-func timelineOf(t *tasks.Info, attempts *tasks.Timeline) []milestone {
-	line := []milestone{{Text: "Submitted", Time: t.Submitted}}
+func timelineOf(task *tasks.Info, attempts *tasks.Timeline) []milestone {
+	milestones := []milestone{{Text: "Submitted", Time: task.Submitted}}
 	attempts = cmp.Or(attempts, &tasks.Timeline{})
 	if attempts.Omitted > 0 {
-		line = append(line, milestone{Text: plural(attempts.Omitted, "attempt") + " not shown"})
+		milestones = append(milestones, milestone{Text: plural(attempts.Omitted, "attempt") + " not shown"})
 	}
-	idle, blocked := t.Submitted, false // beginning and kind of the current wait
-	for _, a := range slices.SortedStableFunc(slices.Values(attempts.Attempts), func(a, b tasks.AttemptSpan) int { return a.Number - b.Number }) {
-		if wait := a.Started.Sub(idle); !idle.IsZero() && wait >= time.Second && attempts.Omitted == 0 {
-			line = append(line, milestone{State: "queued", Text: "Waited " + duration(wait), Detail: pastWait(t, a, blocked)})
+	waitStart := task.Submitted // beginning of the wait before the next attempt
+	blocked := false            // the previous attempt has ended in farm.Wait
+	byNumber := func(a, b tasks.AttemptSpan) int { return a.Number - b.Number }
+	for _, a := range slices.SortedStableFunc(slices.Values(attempts.Attempts), byNumber) {
+		// With omitted attempts, a gap need not be a wait.
+		if wait := a.Started.Sub(waitStart); !waitStart.IsZero() && wait >= time.Second && attempts.Omitted == 0 {
+			milestones = append(milestones, milestone{State: "queued", Text: "Waited " + duration(wait), Detail: pastWait(task, a, blocked)})
 		}
 		m := milestone{State: a.Outcome, Text: fmt.Sprintf("Attempt %d: %s", a.Number, a.Outcome), Detail: clip(a.Cause, maxMessage), Worker: a.Worker, Time: a.Started, Usage: a.Usage}
 		if !a.Started.IsZero() {
@@ -39,14 +42,15 @@ func timelineOf(t *tasks.Info, attempts *tasks.Timeline) []milestone {
 		if blocked {
 			m.Detail = "the condition of farm.Wait was false, so the attempt had no effect"
 		}
-		line, idle = append(line, m), a.Ended
+		milestones = append(milestones, m)
+		waitStart = a.Ended
 	}
-	if t.State == tasks.Queued {
-		line = append(line, milestone{State: "queued", Text: "Waiting", Detail: t.Waiting})
-	} else if t.State.Final() {
-		line = append(line, milestone{State: string(t.State), Text: "Ended: " + string(t.State), Time: t.Finished})
+	if task.State == tasks.Queued {
+		milestones = append(milestones, milestone{State: "queued", Text: "Waiting", Detail: task.Waiting})
+	} else if task.State.Final() {
+		milestones = append(milestones, milestone{State: string(task.State), Text: "Ended: " + string(task.State), Time: task.Finished})
 	}
-	return line
+	return milestones
 }
 
 // pastWait describes the wait before an attempt. farm stores no past reasons, so it names only

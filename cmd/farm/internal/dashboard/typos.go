@@ -29,12 +29,15 @@ type typo struct {
 
 // removeTypo removes the task of a cell if it did not compile. t can be nil.
 func (v *visit) removeTypo(ctx context.Context, t *tasks.Info) error {
-	if t == nil || t.State != tasks.Failed || t.Error == nil || t.Error.Kind != "compile" && t.Error.Kind != "not-allowed" {
+	if t == nil || t.State != tasks.Failed || t.Error == nil {
+		return nil
+	}
+	if isTypo := t.Error.Kind == "compile" || t.Error.Kind == "not-allowed"; !isTypo {
 		return nil
 	}
 	if cell, _ := v.loadCell(ctx, t); cell != nil { // the removal matters more than the display
 		cell.Removed = true
-		v.typos.add(typo{t.Namespace, cell})
+		v.typos.add(typo{namespace: t.Namespace, cell: cell})
 	}
 	return v.client.Drop(ctx, t.ID)
 }
@@ -61,8 +64,10 @@ func (v *visit) withTypos(namespace string, cells []*notebookCell) []*notebookCe
 	}
 	remaining := notebookTasks
 	for _, t := range v.typos.newestFirst() {
-		if t.namespace == namespace && remaining > 0 && !t.cell.Submitted.Before(since) &&
-			!slices.ContainsFunc(cells, func(c *notebookCell) bool { return c.ID == t.cell.ID }) {
+		if t.namespace != namespace || remaining == 0 || t.cell.Submitted.Before(since) {
+			continue
+		}
+		if isListed := slices.ContainsFunc(cells, func(c *notebookCell) bool { return c.ID == t.cell.ID }); !isListed {
 			cells = append(cells, t.cell)
 			remaining--
 		}

@@ -10,13 +10,16 @@ import (
 	"time"
 )
 
+// An open page requests its own address again as a stream of server-sent events. serveUpdates
+// renders the page at intervals and sends it, and static/live.js merges it into the document.
+
 const (
 	eventStream = "text/event-stream"
 
 	// Intervals of live updates.
-	normalPace = 2 * time.Second
-	slowPace   = 10 * time.Second // for answers that are expensive for the farm
-	quickPace  = time.Second      // while the user watches one running task or change
+	normalRefresh = 2 * time.Second
+	slowRefresh   = 10 * time.Second // for answers that are expensive for the farm
+	quickRefresh  = time.Second      // while the user watches one running task or change
 
 	// maxStreams is the number of streams that stay open for one browser. Browsers have six
 	// connections to a server for all their windows, and block when streams occupy them. Further
@@ -26,16 +29,16 @@ const (
 	sendTimeout = 30 * time.Second
 )
 
-// haste divides the intervals of updates and the lifetimes of answers. Only tests change it.
-var haste time.Duration = 1
+// speedup divides the intervals of updates and the lifetimes of answers. Only tests change it.
+var speedup time.Duration = 1
 
 // processID identifies this process. An open page sends back the ID with which it was rendered. So
 // the server can tell it of a restart, although the restart has ended its login.
 var processID = sync.OnceValue(rand.Text)
 
-// isOfOtherProcess reports whether a request asks for updates of a page that another process has
+// isFromOtherProcess reports whether a request asks for updates of a page that another process has
 // sent.
-func isOfOtherProcess(r *http.Request) bool {
+func isFromOtherProcess(r *http.Request) bool {
 	id := r.URL.Query().Get("process")
 	return r.Header.Get("Accept") == eventStream && id != "" && id != processID()
 }
@@ -52,8 +55,8 @@ func serveRestart(w http.ResponseWriter) {
 //	same  the content has not changed
 //	lost  the farm does not answer; the browser keeps the old content
 //	end   the content will not change again
-func serveUpdates(w http.ResponseWriter, r *http.Request, p pageRoute, v *visit) {
-	stays := v.streams.Add(1) <= maxStreams
+func serveUpdates(w http.ResponseWriter, r *http.Request, route pageRoute, v *visit) {
+	staysOpen := v.streams.Add(1) <= maxStreams
 	defer v.streams.Add(-1)
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
@@ -62,29 +65,31 @@ func serveUpdates(w http.ResponseWriter, r *http.Request, p pageRoute, v *visit)
 	w.Header().Set("X-Accel-Buffering", "no") // for nginx
 	var sent []byte
 	for {
-		s, status := p.open(ctx, v)
+		s, status := route.loadScreen(ctx, v)
 		html, err := render(s, "main")
-		switch {
-		case err != nil:
-		case status == http.StatusServiceUnavailable:
-			err = sendEvent(w, "lost", nil)
-		case bytes.Equal(html, sent):
-			err = sendEvent(w, "same", nil)
-		default:
-			sent, err = html, sendEvent(w, "page", html)
+		if err == nil {
+			switch {
+			case status == http.StatusServiceUnavailable:
+				err = sendEvent(w, "lost", nil)
+			case bytes.Equal(html, sent):
+				err = sendEvent(w, "same", nil)
+			default:
+				sent = html
+				err = sendEvent(w, "page", html)
+			}
 		}
-		if s.Every == 0 {
+		if s.Every == 0 { // the page has no live updates
 			_ = sendEvent(w, "end", nil) // the stream ends in any case
 			return
 		}
-		if err != nil || !stays {
+		if err != nil || !staysOpen {
 			return
 		}
 		select {
-		case <-time.After(s.Every / haste):
+		case <-time.After(s.Every / speedup):
 		case <-ctx.Done():
 			return
-		case <-v.ended:
+		case <-v.ended: // the browser is signed out
 			return
 		}
 	}
@@ -97,16 +102,17 @@ func sendEvent(w http.ResponseWriter, name string, html []byte) error {
 	for _, end := range []string{"\r\n", "\r"} {
 		html = bytes.ReplaceAll(html, []byte(end), []byte("\n"))
 	}
-	if _, err := fmt.Fprintf(w, "event:%s\ndata: %s\n\n", name, bytes.ReplaceAll(html, []byte("\n"), []byte("\ndata: "))); err != nil {
+	data := bytes.ReplaceAll(html, []byte("\n"), []byte("\ndata: ")) // each line is a field of the event
+	if _, err := fmt.Fprintf(w, "event:%s\ndata: %s\n\n", name, data); err != nil {
 		return err
 	}
 	return control.Flush()
 }
 
-// paceFor returns the interval for a list that the farm can only send as a whole.
-func paceFor(rows int) time.Duration {
+// refreshFor returns the interval for a list that the farm can only send as a whole.
+func refreshFor(rows int) time.Duration {
 	if rows > 4*PageRows {
-		return slowPace
+		return slowRefresh
 	}
-	return normalPace
+	return normalRefresh
 }

@@ -88,7 +88,7 @@ func TestNodesDieWhileThePageIsOpen(t *testing.T) {
 	b.see("#health", "No leader answers")
 	b.see("#nodes", "1 of 3 answer")
 	b.audit("no-leader")
-	check(t, together(func() error { return f.nodes.Restart(t.Context(), first) }, func() error { return f.nodes.Restart(t.Context(), second) }))
+	check(t, loadInParallel(func() error { return f.nodes.Restart(t.Context(), first) }, func() error { return f.nodes.Restart(t.Context(), second) }))
 	b.see("#nodes", "3 of 3 answer, 2 restarted")
 	b.see("#health", "Node "+leader+" restarted")
 	b.see("#failures", "connection refused")

@@ -58,15 +58,16 @@ type gridRow struct {
 	Cells    []string
 }
 
-// preview returns the short form of a value. picture is the address at which it is an image.
+// preview returns the short form of a value: an image, the first rows of a table, a chart, or text.
+// picture is the address that serves the value if it is an image.
 func preview(value json.RawMessage, goType, picture string, textLimit int) display {
 	if isPicture(value, goType) {
 		return display{Picture: picture}
 	}
 	list := present.Elements(value)
 	first := list[:min(len(list), previewRows)]
-	table := present.NewMatrix(first, present.MaxColumns)
-	if len(list) > 0 && list[0][0] == '{' {
+	table := present.NewMatrix(first, present.MaxColumns) // nil unless the value is a matrix
+	if hasObjects := len(list) > 0 && list[0][0] == '{'; hasObjects {
 		table = present.NewTable(first)
 	}
 	if table != nil {
@@ -115,7 +116,7 @@ func chartsOf(first int, list []json.RawMessage, height int) (charts []chart) {
 			continue
 		}
 		svg, _ := present.Chart{Series: []present.Series{s}, Width: chartWidth, Height: height}.SVG() // one series with equal lengths is valid
-		charts = append(charts, chart{s.Name, template.HTML(svg)})
+		charts = append(charts, chart{Name: s.Name, SVG: template.HTML(svg)})
 	}
 	return charts
 }

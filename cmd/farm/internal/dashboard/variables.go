@@ -14,6 +14,10 @@ import (
 	"farm/tasks"
 )
 
+// This file reads values: the previews of variables for the page of a namespace, and a whole
+// variable or result for a page of its own. The dashboard can run in the process of a node, so it
+// limits the memory that these values take.
+
 const (
 	// maxPreviewBytes is the stored size of the values that one page reads for previews.
 	maxPreviewBytes = 512 << 10
@@ -34,7 +38,9 @@ type variableRow struct {
 func previewVariables(ctx context.Context, ns *tasks.Namespace, list []tasks.VariableInfo) ([]variableRow, error) {
 	rows, bySize := make([]variableRow, len(list)), make([]*variableRow, len(list))
 	for i, info := range list {
-		rows[i], bySize[i] = variableRow{info, display{Note: "Large: open the variable to see its value."}}, &rows[i]
+		// load replaces the note, if the variable is small enough.
+		rows[i] = variableRow{VariableInfo: info, Value: display{Note: "Large: open the variable to see its value."}}
+		bySize[i] = &rows[i]
 	}
 	slices.SortStableFunc(bySize, func(a, b *variableRow) int { return int(a.Bytes - b.Bytes) })
 	var loads []func() error
@@ -45,16 +51,18 @@ func previewVariables(ctx context.Context, ns *tasks.Namespace, list []tasks.Var
 			loads = append(loads, func() error { return row.load(ctx, ns) })
 		}
 	}
-	return rows, together(loads...)
+	return rows, loadInParallel(loads...)
 }
 
+// load reads the preview of the variable. It fails only if the farm does not answer. A value that
+// is too large keeps its note, and any other error becomes the note.
 func (r *variableRow) load(ctx context.Context, ns *tasks.Namespace) error {
 	value, err := ns.Peek(ctx, r.Name, maxText+jsonGrowth*int(r.Bytes))
 	switch {
 	case err == nil:
 		r.Value = preview(shownJSON(value), value.Type, address("picture", "ns", ns.Name(), "name", r.Name, "version", value.Version), 2*maxLine)
 		r.Value.Warning = value.Warning
-	case unanswered(err):
+	case isUnanswered(err):
 		return err
 	case !errors.Is(err, tasks.ErrLimit):
 		r.Value.Note = firstLine(err.Error())
@@ -62,14 +70,14 @@ func (r *variableRow) load(ctx context.Context, ns *tasks.Namespace) error {
 	return nil
 }
 
-// openValues has one element for each request that holds a result of readValue.
-var openValues = make(chan struct{}, maxOpenValues)
+// valueSlots has one element for each request that holds a result of readValue.
+var valueSlots = make(chan struct{}, maxOpenValues)
 
 // reserveValue waits until the caller may use readValue.
 func reserveValue(ctx context.Context) (release func(), err error) {
 	select {
-	case openValues <- struct{}{}:
-		return func() { <-openValues }, nil
+	case valueSlots <- struct{}{}:
+		return func() { <-valueSlots }, nil
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
@@ -98,7 +106,7 @@ func readValue(ctx context.Context, v *visit) (*tasks.Variable, error) {
 }
 
 type valueData struct {
-	Owner anchor
+	Owner anchor // link to the namespace, task or list that has the value
 	Type  string
 	Value display
 	Pager pager
@@ -108,11 +116,14 @@ type valueData struct {
 // because values can be large.
 func valuePage(ctx context.Context, v *visit) (*screen, error) {
 	ns, name, task := v.arg("ns"), v.arg("name"), v.arg("task")
-	d := &valueData{Owner: anchor{"Namespace " + ns, address("namespace", "name", ns)}}
-	s := &screen{Title: "Variable " + name, Command: command("get", ns, name), Data: d}
-	page, query := "variable", address("", "ns", ns, "name", name, "task", task)
+	data := &valueData{Owner: anchor{"Namespace " + ns, address("namespace", "name", ns)}}
+	s := &screen{Title: "Variable " + name, Command: command("get", ns, name), Data: data}
+	page := "variable"
+	query := address("", "ns", ns, "name", name, "task", task)
 	if task != "" {
-		page, s.Title, s.Command, d.Owner = "result", "Result", command("task wait", task), anchor{"Task " + task, address("task", "id", task)}
+		page = "result"
+		s.Title, s.Command = "Result", command("task wait", task)
+		data.Owner = anchor{"Task " + task, address("task", "id", task)}
 	}
 	from, err := v.number("from")
 	if err != nil {
@@ -125,34 +136,45 @@ func valuePage(ctx context.Context, v *visit) (*screen, error) {
 	defer release()
 	value, err := readValue(ctx, v)
 	if headroom.IsRefusal(err) {
-		d.Value.Note = "The node has too little memory to show this value. The command above prints all of it."
+		data.Value.Note = "The node has too little memory to show this value. The command above prints all of it."
 		return s, nil
 	}
 	if errors.Is(err, tasks.ErrLimit) {
-		d.Value.Note = "The value has more than " + byteSize(MaxValueBytes) + " as JSON. The command above prints all of it."
+		data.Value.Note = "The value has more than " + byteSize(MaxValueBytes) + " as JSON. The command above prints all of it."
 		return s, nil
-	} else if err != nil {
+	}
+	if err != nil {
 		return nil, err
 	}
-	d.Type = value.Type
+	data.Type = value.Type
 	shown := shownJSON(value)
 	list := present.Elements(shown)
 	if v.arg("element") != "" {
-		at, err := v.number("element")
-		if err != nil || at >= len(list) {
-			return nil, cmp.Or(err, fmt.Errorf("%w: the value has no element %d", tasks.ErrNotFound, at))
+		index, err := v.number("element")
+		if err != nil || index >= len(list) {
+			return nil, cmp.Or(err, fmt.Errorf("%w: the value has no element %d", tasks.ErrNotFound, index))
 		}
-		s.Title += fmt.Sprintf(", element %d", at)
-		d.Type, d.Owner = "", anchor{"Whole list", address(page+query, "from", at-at%PageRows)}
-		d.Value = display{Text: present.JSONText(list[at], maxElement), Warning: value.Warning}
+		s.Title += fmt.Sprintf(", element %d", index)
+		data.Type = ""
+		firstRowOfPage := index - index%PageRows
+		data.Owner = anchor{"Whole list", address(page+query, "from", firstRowOfPage)}
+		data.Value = display{Text: present.JSONText(list[index], maxElement), Warning: value.Warning}
 		return s, nil
 	}
-	if len(list) == 0 {
-		d.Value = preview(shown, value.Type, "picture"+query, maxText)
-		d.Value.Warning = value.Warning
+	if len(list) == 0 { // the value is no list, or an empty one
+		data.Value = preview(shown, value.Type, "picture"+query, maxText)
+		data.Value.Warning = value.Warning
 		return s, nil
 	}
-	d.Pager = newPager(page+query, from, PageRows, len(list))
+	data.showList(list, page+query, from)
+	data.Value.Warning = value.Warning
+	return s, nil
+}
+
+// showList shows the page of a list that begins at the offset from. here is the address of the
+// first page. Each row links to its element.
+func (d *valueData) showList(list []json.RawMessage, here string, from int) {
+	d.Pager = newPager(here, from, PageRows, len(list))
 	rows := list[d.Pager.First-1 : d.Pager.Last]
 	if matrix := present.NewMatrix(rows, maxMatrixColumns); matrix != nil {
 		d.Value.Grid = newGrid(from, matrix)
@@ -160,17 +182,16 @@ func valuePage(ctx context.Context, v *visit) (*screen, error) {
 		d.Value = display{Charts: chartsOf(0, list, chartHeight), Grid: newGrid(from, present.NewTable(rows))}
 	}
 	for i := range d.Value.Grid.Rows {
-		d.Value.Grid.Rows[i].Address = address(page+query, "element", from+i)
+		d.Value.Grid.Rows[i].Address = address(here, "element", from+i)
 	}
-	d.Value.Warning = value.Warning
-	return s, nil
 }
 
 // shownJSON returns the form of a value that shows the most: the form for people (Shown), unless
 // Shown is empty, Shown was cut and is shorter than the JSON, or the value is a picture. The result
 // is not valid JSON if it was cut.
 func shownJSON(v *tasks.Variable) json.RawMessage {
-	if v.Shown == "" || strings.HasSuffix(v.Shown, "…") && len(v.Shown) < len(v.JSON) || isPicture(v.JSON, v.Type) {
+	isCutShorter := strings.HasSuffix(v.Shown, "…") && len(v.Shown) < len(v.JSON)
+	if v.Shown == "" || isCutShorter || isPicture(v.JSON, v.Type) {
 		return v.JSON
 	}
 	return json.RawMessage(v.Shown)

@@ -15,7 +15,7 @@ var workerStates = []string{"ready", "draining", "away"}
 // state.
 type workerTotals struct {
 	Slots, Busy    int
-	Offers, Booked tasks.WorkerResources // without counted resources
+	Offers, Booked tasks.WorkerResources // only CPUs and memory
 	UsedCPUs       float64
 	UsedMemory     int64
 	ByState        map[string]int
@@ -29,10 +29,14 @@ func totalsOf(workers []tasks.WorkerStatus) workerTotals {
 		if w.State == "away" {
 			continue
 		}
-		t.Slots, t.Busy = t.Slots+w.Slots, t.Busy+w.Busy
-		t.Offers.CPUs, t.Offers.Memory = t.Offers.CPUs+w.Offers.CPUs, t.Offers.Memory+w.Offers.Memory
-		t.Booked.CPUs, t.Booked.Memory = t.Booked.CPUs+w.Booked.CPUs, t.Booked.Memory+w.Booked.Memory
-		t.UsedCPUs, t.UsedMemory = t.UsedCPUs+w.UsedCPUs, t.UsedMemory+w.UsedMemory
+		t.Slots += w.Slots
+		t.Busy += w.Busy
+		t.Offers.CPUs += w.Offers.CPUs
+		t.Offers.Memory += w.Offers.Memory
+		t.Booked.CPUs += w.Booked.CPUs
+		t.Booked.Memory += w.Booked.Memory
+		t.UsedCPUs += w.UsedCPUs
+		t.UsedMemory += w.UsedMemory
 	}
 	return t
 }
@@ -53,7 +57,9 @@ func (f workerFilter) At(state string) string {
 
 func (f workerFilter) apply(workers []tasks.WorkerStatus) (out []workerRow) {
 	for i := range workers {
-		if w := (workerRow{&workers[i]}); (f.State == "" || f.State == w.State) && (f.Find == "" || w.mentions(f.Find)) {
+		w := workerRow{&workers[i]}
+		hasState := f.State == "" || f.State == w.State
+		if hasState && (f.Find == "" || w.mentions(f.Find)) {
 			out = append(out, w)
 		}
 	}
@@ -65,10 +71,12 @@ type workerRow struct{ *tasks.WorkerStatus }
 // Measured reports whether the worker's use of CPUs and memory is known. A worker with handlers
 // does not measure it, and neither does one that offers nothing.
 func (w workerRow) Measured() bool {
-	return w.UsedCPUs > 0 || w.UsedMemory > 0 || w.State != "away" && len(w.Handlers) == 0 && w.Offers.CPUs > 0
+	measures := w.State != "away" && len(w.Handlers) == 0 && w.Offers.CPUs > 0
+	return measures || w.UsedCPUs > 0 || w.UsedMemory > 0
 }
 
-// Counted describes each counted resource of the worker.
+// Counted describes each counted resource of the worker: one that it offers a number of, besides
+// CPUs and memory.
 func (w workerRow) Counted() (texts []string) {
 	for _, name := range slices.Sorted(maps.Keys(w.Offers.Counted)) {
 		texts = append(texts, fmt.Sprintf("%s: %d of %d booked", name, w.Booked.Counted[name], w.Offers.Counted[name]))
@@ -87,9 +95,9 @@ func notableWorkers(all []tasks.WorkerStatus, limit int) (out []tasks.WorkerStat
 	if len(all) <= limit {
 		return all
 	}
-	for _, ready := range []bool{false, true} {
+	for _, wantsReady := range []bool{false, true} {
 		for i := 0; i < len(all) && len(out) < limit; i++ {
-			if ready == (all[i].State == "ready") {
+			if isReady := all[i].State == "ready"; isReady == wantsReady {
 				out = append(out, all[i])
 			}
 		}

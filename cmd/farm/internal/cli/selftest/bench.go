@@ -3,6 +3,7 @@
 package selftest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -81,6 +82,7 @@ func setNumbers(list *[]int) func([]string) error {
 	}
 }
 
+// validate checks the flags, and derives the remaining fields of o.Settings from them.
 func (o *benchOptions) validate() error {
 	if o.seconds <= 0 || o.seconds > 600 || o.Runs < 1 || o.Nodes < 1 {
 		return usage.Errorf("bench: --seconds, --runs and --nodes must be positive, and --seconds at most 600")
@@ -113,37 +115,35 @@ func (a *actions) runBench(ctx context.Context, o *benchOptions) error {
 		o.Logf = a.io.Message
 	}
 	gcpace.AdjustEachCycle(gcpace.NodeGarbage) // the garbage of this process must not affect the figures
-	r, err := bench.Run(ctx, o.Settings)
-	if r == nil || len(r.Results)+len(r.Workers) == 0 {
+	measured, err := bench.Run(ctx, o.Settings)
+	// A run that has failed can still have results, which are shown before the error is returned.
+	if measured == nil || len(measured.Results)+len(measured.Workers) == 0 {
 		return err
 	}
 	if o.json {
-		if e := a.io.PrintJSON(r); err == nil {
-			err = e
-		}
-		return err
+		return cmp.Or(err, a.io.PrintJSON(measured))
 	}
-	if len(r.Results) > 0 {
-		a.showBench(r)
+	if len(measured.Results) > 0 {
+		a.showBench(measured)
 	}
-	if len(r.Workers) > 0 {
-		a.showWorkers(r.Workers)
+	if len(measured.Workers) > 0 {
+		a.showWorkers(measured.Workers)
 	}
 	return err
 }
 
 func (a *actions) showWorkers(list []bench.WorkersResult) {
 	t := a.io.Table("WORKERS", "CONNECT S", "IDLE CPU %", "IDLE MIB", "TASK S", "BUSY %", "CPU MS/TASK", "RECOVERY S", "REPEATED")
-	for _, x := range list {
-		t.Row(x.Workers, fmt.Sprintf("%.1f", x.Connect), fmt.Sprintf("%.1f", 100*x.IdleCPU), x.IdleMemory>>20, fmt.Sprintf("%.0f", x.Task),
-			fmt.Sprintf("%.1f", 100*x.Busy), fmt.Sprintf("%.2f", x.TaskCPU), fmt.Sprintf("%.1f", x.Recovery), x.Repeated)
+	for _, r := range list {
+		t.Row(r.Workers, fmt.Sprintf("%.1f", r.Connect), fmt.Sprintf("%.1f", 100*r.IdleCPU), r.IdleMemory>>20, fmt.Sprintf("%.0f", r.Task),
+			fmt.Sprintf("%.1f", 100*r.Busy), fmt.Sprintf("%.2f", r.TaskCPU), fmt.Sprintf("%.1f", r.Recovery), r.Repeated)
 	}
 	t.Print()
 }
 
-func (a *actions) showBench(r *bench.Measurement) {
+func (a *actions) showBench(m *bench.Measurement) {
 	t := a.io.Table("CASE", "IN FLIGHT", "PER SECOND", "P50 MS", "P99 MS", "CPU S/10,000", "ERRORS", "SLOWEST", "FASTEST", "ALLOCS", "BYTES")
-	for _, x := range r.Results {
+	for _, x := range m.Results {
 		t.Row(x.Case, x.InFlight, fmt.Sprintf("%.0f", x.PerSecond), fmt.Sprintf("%.2f", x.P50), fmt.Sprintf("%.2f", x.P99),
 			fmt.Sprintf("%.2f", x.CPU), x.Errors, fmt.Sprintf("%.0f", x.Slowest), fmt.Sprintf("%.0f", x.Fastest),
 			fmt.Sprintf("%.0f", x.Allocations), fmt.Sprintf("%.0f", x.AllocatedBytes))
@@ -151,6 +151,6 @@ func (a *actions) showBench(r *bench.Measurement) {
 	t.Print()
 	const mib = 1 << 20
 	fmt.Fprintf(a.io.Err, "%d nodes on %d CPUs, %s; the disk makes 4 KiB durable %.0f times a second (p50 %.2f ms, p99 %.2f ms)\n",
-		r.Nodes, r.CPUs, r.Go, r.Fsync.PerSecond, r.Fsync.P50, r.Fsync.P99)
-	fmt.Fprintf(a.io.Err, "memory at most: %d MiB in a node, %d MiB in all children together\n", r.Memory.Node/mib, r.Memory.Children/mib)
+		m.Nodes, m.CPUs, m.Go, m.Fsync.PerSecond, m.Fsync.P50, m.Fsync.P99)
+	fmt.Fprintf(a.io.Err, "memory at most: %d MiB in a node, %d MiB in all children together\n", m.Memory.Node/mib, m.Memory.Children/mib)
 }

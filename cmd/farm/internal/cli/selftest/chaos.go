@@ -29,6 +29,9 @@ type chaosOptions struct {
 // maxSeed limits seeds, so that people can type them.
 const maxSeed = 1_000_000
 
+// maxMinutes limits --minutes to one week.
+const maxMinutes = 7 * 24 * 60
+
 // These sentences explain the columns whose numbers look like failures, but are expected.
 const (
 	refusedLegend  = "REFUSED counts late reports of replaced attempts, which farm must ignore"
@@ -71,9 +74,10 @@ func (a *actions) chaosCommand() *cli.Command {
 	}
 }
 
+// validate checks the flags, and returns the scenarios that they select.
 func (o *chaosOptions) validate() ([]chaos.Scenario, error) {
-	if o.minutes < 0 || o.minutes > 7*24*60 {
-		return nil, usage.Errorf("chaos: --minutes must be 0 to %d", 7*24*60)
+	if o.minutes < 0 || o.minutes > maxMinutes {
+		return nil, usage.Errorf("chaos: --minutes must be 0 to %d", maxMinutes)
 	}
 	if o.Nodes != 0 && (o.Nodes < 3 || o.Nodes > 9) {
 		return nil, usage.Errorf("chaos: --nodes must be 3 to 9, because a smaller farm cannot lose a node")
@@ -84,15 +88,15 @@ func (o *chaosOptions) validate() ([]chaos.Scenario, error) {
 	if o.scenario == "all" {
 		return chaos.Scenarios(), nil
 	}
-	var out []chaos.Scenario
+	var scenarios []chaos.Scenario
 	for _, name := range strings.Split(o.scenario, ",") {
 		s, ok := chaos.Find(name)
 		if !ok {
 			return nil, usage.Errorf("chaos: there is no scenario %q; \"farm chaos --list\" lists the scenarios", name)
 		}
-		out = append(out, s)
+		scenarios = append(scenarios, s)
 	}
-	return out, nil
+	return scenarios, nil
 }
 
 func (a *actions) listScenarios() error {
@@ -104,6 +108,8 @@ func (a *actions) listScenarios() error {
 	return nil
 }
 
+// runChaos runs the scenarios one after the other, and goes on after a failure. It prints each
+// report as JSON at once, or a table of all reports at the end.
 func (a *actions) runChaos(ctx context.Context, o *chaosOptions, scenarios []chaos.Scenario) error {
 	var err error
 	if o.Binary, err = os.Executable(); err != nil {
@@ -118,15 +124,16 @@ func (a *actions) runChaos(ctx context.Context, o *chaosOptions, scenarios []cha
 	var reports []*chaos.Report
 	broken := false
 	var errs []error
-	for _, s := range scenarios {
-		r, err := s.Run(ctx, o.RunOptions)
+	for _, scenario := range scenarios {
+		report, err := scenario.Run(ctx, o.RunOptions)
+		// A scenario with the last release builds it from the Git history, unless --old names it.
 		if errors.Is(err, released.ErrNoHistory) && o.scenario == "all" {
 			a.io.Message("skipped without --old: %v", err)
 			continue
 		}
-		if r != nil {
-			reports = append(reports, r)
-			broken = broken || len(r.Violations) > 0
+		if report != nil {
+			reports = append(reports, report)
+			broken = broken || len(report.Violations) > 0
 		}
 		if err != nil {
 			errs = append(errs, err)
@@ -135,8 +142,8 @@ func (a *actions) runChaos(ctx context.Context, o *chaosOptions, scenarios []cha
 		if ctx.Err() != nil {
 			break
 		}
-		if o.json && r != nil {
-			if err := a.io.PrintJSON(r); err != nil {
+		if o.json && report != nil {
+			if err := a.io.PrintJSON(report); err != nil {
 				return err
 			}
 		}
@@ -148,7 +155,7 @@ func (a *actions) runChaos(ctx context.Context, o *chaosOptions, scenarios []cha
 	case len(errs) > 0:
 		return errors.Join(errs...)
 	case broken:
-		return cmdline.ErrSilent
+		return cmdline.ErrSilent // the reports name the broken promises
 	}
 	return nil
 }

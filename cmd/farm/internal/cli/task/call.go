@@ -21,13 +21,17 @@ import (
 	"farm/tasks"
 )
 
+// "farm call" calls a method of a deployed program. It converts the words of the command line to
+// JSON, and then submits the task as "farm submit --call" does. With --read there is no task: see
+// call_read.go.
+
 // callFlags are the flags of "farm submit" that "farm call" has too.
 const callFlags = "id unique unique-while resume detach messages rounds store-every delay at deadline timeout retries backoff backoff-max keep queue key priority wait-for-room"
 
 func (a *actions) callCommand() *cli.Command {
 	var o submitOptions
-	isOther := func(f cli.Flag) bool { return !slices.Contains(strings.Fields(callFlags), f.Names()[0]) }
-	flags := slices.DeleteFunc(append(o.flags(), o.stepFlags()...), isOther)
+	isSubmitOnly := func(f cli.Flag) bool { return !slices.Contains(strings.Fields(callFlags), f.Names()[0]) }
+	flags := slices.DeleteFunc(append(o.flags(), o.stepFlags()...), isSubmitOnly)
 	cmdline.Reword(flags, "timeout", ", and no limit for a command", "")
 	read := &cli.BoolFlag{Name: "read", Usage: "run a method with the mark //farm:read at once, without a task"}
 	return &cli.Command{
@@ -37,7 +41,8 @@ func (a *actions) callCommand() *cli.Command {
 			"If the method returns an error, farm prints it and exits with 1.\n\n" + readHelp + "\n\n" + connect.SelectionHelp,
 		Flags: cmdline.ClientFlags(append(flags, read)...),
 		Action: cmdline.Action(2, -1, func(c *cli.Context, args []string) error {
-			if args[0] == "" {
+			selection, method, words := args[0], args[1], args[2:]
+			if selection == "" {
 				return usage.Errorf("call: the name of the namespace is empty")
 			}
 			if err := o.read(c); err != nil {
@@ -47,9 +52,9 @@ func (a *actions) callCommand() *cli.Command {
 				if err := checkReadFlags(c, flags); err != nil {
 					return err
 				}
-				return a.runRead(c.Context, &o, args[0], args[1], args[2:])
+				return a.runRead(c.Context, &o, selection, method, words)
 			}
-			return a.runCall(c.Context, &o, args[0], args[1], args[2:])
+			return a.runCall(c.Context, &o, selection, method, words)
 		}),
 	}
 }
@@ -60,11 +65,11 @@ func (a *actions) runCall(ctx context.Context, o *submitOptions, selection, meth
 		return err
 	}
 	defer conn.Close()
-	namespaces, err := namespacesOf(ctx, conn, selection)
+	namespaces, err := selectNamespaces(ctx, conn, selection)
 	if err != nil {
 		return err
 	}
-	call, err := callInGroup(ctx, conn, namespaces, method, words)
+	call, err := parseGroupCall(ctx, conn, namespaces, method, words)
 	if err != nil {
 		return err
 	}
@@ -84,8 +89,8 @@ type methodCall struct {
 	input  json.RawMessage // nil for a method without parameters
 }
 
-// namespacesOf returns the namespaces of a selection or of a single name.
-func namespacesOf(ctx context.Context, conn *connect.Connection, selection string) ([]string, error) {
+// selectNamespaces returns the namespaces of a selection or of a single name.
+func selectNamespaces(ctx context.Context, conn *connect.Connection, selection string) ([]string, error) {
 	if !tasks.IsSelection(selection) {
 		return []string{selection}, nil
 	}
@@ -96,16 +101,16 @@ func namespacesOf(ctx context.Context, conn *connect.Connection, selection strin
 	return group.Names(), nil
 }
 
-// callInGroup converts the words of a call to JSON, with the signature of the deployed method. The
-// namespaces can belong to several deployments, which must all give the same result.
-func callInGroup(ctx context.Context, conn *connect.Connection, namespaces []string, method string, words []string) (call methodCall, err error) {
+// parseGroupCall converts the words of a call to JSON, with the signature of the deployed method.
+// The namespaces can belong to several deployments, which must all give the same result.
+func parseGroupCall(ctx context.Context, conn *connect.Connection, namespaces []string, method string, words []string) (call methodCall, err error) {
 	namespaces = slices.Clone(namespaces)
 	for len(namespaces) > 0 {
-		d, err := conn.DeployedMethods(ctx, namespaces[0])
+		deployment, err := conn.DeployedMethods(ctx, namespaces[0])
 		if err != nil {
 			return call, err
 		}
-		next, err := parseCall(d, method, words)
+		next, err := parseCall(deployment, method, words)
 		if err != nil {
 			return call, err
 		}
@@ -116,7 +121,7 @@ func callInGroup(ctx context.Context, conn *connect.Connection, namespaces []str
 		call = next
 		// The other namespaces of this deployment need no further request.
 		namespaces = slices.DeleteFunc(namespaces[1:], func(name string) bool {
-			matches, _ := path.Match(d.Pattern, name) // the star is the only special character of a pattern
+			matches, _ := path.Match(deployment.Pattern, name) // the star is the only special character of a pattern
 			return matches
 		})
 	}
@@ -125,49 +130,51 @@ func callInGroup(ctx context.Context, conn *connect.Connection, namespaces []str
 
 // parseCall converts the words of a call to JSON. Only the signature decides whether a word is a
 // string or JSON: 42 is a text for a parameter of the type string.
-func parseCall(d *tasks.DeploymentInfo, method string, words []string) (call methodCall, err error) {
-	if d.Type != "" && kinds.ReceiverOf(method) == "" {
-		method = d.Type + "." + method
+func parseCall(deployment *tasks.DeploymentInfo, method string, words []string) (call methodCall, err error) {
+	if deployment.Type != "" && kinds.ReceiverOf(method) == "" {
+		method = deployment.Type + "." + method
 	}
-	s, isKnown := d.Signatures[method]
+	sig, isKnown := deployment.Signatures[method]
 	if !isKnown {
-		return call, fmt.Errorf("%w: the deployment %s has no method %s; it has %.1000s", tasks.ErrNotFound, d.Pattern, method, strings.Join(d.Methods, ", "))
+		return call, fmt.Errorf("%w: the deployment %s has no method %s; it has %.1000s", tasks.ErrNotFound, deployment.Pattern, method, strings.Join(deployment.Methods, ", "))
 	}
 	// IsString and Nullable have one element for each parameter. fixed leaves out a variadic one.
-	fixed := len(s.IsString)
-	if s.Variadic {
+	fixed := len(sig.IsString)
+	if sig.Variadic {
 		fixed--
 	}
-	areTooMany := len(words) > fixed && !s.Variadic
+	areTooMany := len(words) > fixed && !sig.Variadic
 	if len(words) < fixed || areTooMany {
-		return call, usage.Errorf("call: the arguments do not fit %s%s: it takes %d, and the call has %d", method, s.Text, fixed, len(words))
+		return call, usage.Errorf("call: the arguments do not fit %s%s: it takes %d, and the call has %d", method, sig.Text, fixed, len(words))
 	}
 	values := slices.Clone(words)
 	for i, word := range words {
 		if !utf8.ValidString(word) { // JSON would replace such bytes
 			return call, usage.Errorf("call: argument %d is not valid UTF-8", i+1)
 		}
-		if s.IsString[min(i, fixed)] {
+		param := min(i, fixed) // all further words belong to the variadic parameter
+		if sig.IsString[param] {
 			quoted, _ := json.Marshal(word) // a string always has JSON
 			values[i] = string(quoted)
 		} else if err := datafile.CheckJSON(word); err != nil {
-			return call, usage.Errorf("call: argument %d of %s%s: %v", i+1, method, s.Text, err)
-		} else if strings.TrimSpace(word) == "null" && !s.Nullable[min(i, fixed)] {
+			return call, usage.Errorf("call: argument %d of %s%s: %v", i+1, method, sig.Text, err)
+		} else if strings.TrimSpace(word) == "null" && !sig.Nullable[param] {
 			// jq prints null for a missing field, and null would become 0
-			return call, usage.Errorf("call: argument %d of %s%s cannot be null", i+1, method, s.Text)
+			return call, usage.Errorf("call: argument %d of %s%s cannot be null", i+1, method, sig.Text)
 		}
 	}
-	if s.Variadic {
-		rest := arrayOf(values[fixed:])
+	if sig.Variadic {
+		rest := jsonArray(values[fixed:])
 		values = append(values[:fixed], rest)
 	}
+	// The input of a task is the only argument itself, or an array of several arguments.
 	switch len(values) {
 	case 0:
 		return methodCall{method: method}, nil
 	case 1:
 		return methodCall{method: method, input: []byte(values[0])}, nil
 	}
-	return methodCall{method: method, input: []byte(arrayOf(values))}, nil
+	return methodCall{method: method, input: []byte(jsonArray(values))}, nil
 }
 
-func arrayOf(values []string) string { return "[" + strings.Join(values, ",") + "]" }
+func jsonArray(values []string) string { return "[" + strings.Join(values, ",") + "]" }

@@ -28,8 +28,8 @@ const readHelp = "With --read, the method sees the committed fields, and must no
 const readsAtOnce = 32
 
 // checkReadFlags refuses the flags that only a task can have.
-func checkReadFlags(c *cli.Context, ofCalls []cli.Flag) error {
-	for _, f := range ofCalls {
+func checkReadFlags(c *cli.Context, taskFlags []cli.Flag) error {
+	for _, f := range taskFlags {
 		if name := f.Names()[0]; name != "timeout" && c.IsSet(name) {
 			return usage.Errorf("call: --read leaves no task, so it cannot have --%s", name)
 		}
@@ -37,19 +37,19 @@ func checkReadFlags(c *cli.Context, ofCalls []cli.Flag) error {
 	return nil
 }
 
-// runRead reads each namespace of a selection. It goes on after a failure, and returns the first
-// one.
+// runRead implements "farm call --read": it runs the method in each namespace of a selection,
+// without a task. It goes on after the failure of an object, and returns the first such failure.
 func (a *actions) runRead(ctx context.Context, o *submitOptions, selection, method string, words []string) error {
 	conn, err := a.farm.Connect(ctx, o.addr)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
-	namespaces, err := namespacesOf(ctx, conn, selection)
+	namespaces, err := selectNamespaces(ctx, conn, selection)
 	if err != nil {
 		return err
 	}
-	call, err := callInGroup(ctx, conn, namespaces, method, words)
+	call, err := parseGroupCall(ctx, conn, namespaces, method, words)
 	if err != nil {
 		return err
 	}
@@ -62,7 +62,7 @@ func (a *actions) runRead(ctx context.Context, o *submitOptions, selection, meth
 	if call.input != nil {
 		inputs = append(inputs, call.input)
 	}
-	var first error
+	var firstErr error
 	for batch := range slices.Chunk(namespaces, readsAtOnce) {
 		infos, errs := make([]*tasks.Info, len(batch)), make([]error, len(batch))
 		var running sync.WaitGroup
@@ -80,31 +80,33 @@ func (a *actions) runRead(ctx context.Context, o *submitOptions, selection, meth
 				a.io.Message("%v", err)
 				err = fmt.Errorf("%w (%w)", cmdline.ErrSilent, err)
 			}
-			// An error of the farm, and not of this object.
+			// The failure of an object has been shown, and is marked with ErrSilent. Any other
+			// error concerns the farm, and ends the command.
 			if err != nil && !errors.Is(err, cmdline.ErrSilent) {
 				return err
 			}
-			first = cmp.Or(first, err)
+			firstErr = cmp.Or(firstErr, err)
 		}
 	}
-	return first
+	return firstErr
 }
 
 // warnOfUnfinished warns, as "farm get" does, if a group is in the middle of a step or loop.
 func (a *actions) warnOfUnfinished(ctx context.Context, group *tasks.View) error {
 	// Each object is read at another moment, so the rounds can differ.
-	if m, _ := group.Messages(ctx); len(m.Loops) > 0 {
-		a.io.Message("%s", warning.UnfinishedLoop(m.Loops[0], m.StoredRounds, ""))
+	if messages, _ := group.Messages(ctx); len(messages.Loops) > 0 {
+		a.io.Message("%s", warning.UnfinishedLoop(messages.Loops[0], messages.StoredRounds, ""))
 		return nil
 	}
-	warning, err := view.MessageWarning(ctx, group, "farm call")
-	if warning != "" {
-		a.io.Message("%s", warning)
+	text, err := view.MessageWarning(ctx, group, "farm call")
+	if text != "" {
+		a.io.Message("%s", text)
 	}
 	return err
 }
 
-// showRead shows the results of Client.ReadObject.
+// showRead shows the answer of one object. info and err are the results of Client.ReadObject, and
+// prefix begins each line.
 func (a *actions) showRead(info *tasks.Info, err error, prefix string, asJSON bool) error {
 	if info == nil {
 		return err

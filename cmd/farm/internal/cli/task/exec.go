@@ -36,8 +36,8 @@ func (o *execOptions) flags() []cli.Flag {
 	})
 }
 
-// longestCell is the greatest timeout that --timeout gives a cell. The farm refuses much more.
-const longestCell = 365 * 24 * time.Hour
+// maxCellTimeout is the greatest timeout that --timeout gives a cell. The farm refuses much more.
+const maxCellTimeout = 365 * 24 * time.Hour
 
 func (a *actions) execCommand() *cli.Command {
 	var o execOptions
@@ -60,7 +60,7 @@ func (a *actions) execCommand() *cli.Command {
 			limit := cmp.Or(c.Duration("timeout"), c.Lineage()[1].Duration("timeout")) // after or before the verb
 			limitsDetached := o.detach && c.IsSet("timeout")
 			if limit > taskopts.DefaultTimeout || limitsDetached {
-				o.task.Timeout = min(limit, longestCell)
+				o.task.Timeout = min(limit, maxCellTimeout)
 			}
 			return a.runExec(c.Context, &o)
 		}),
@@ -70,7 +70,8 @@ func (a *actions) execCommand() *cli.Command {
 // goFileName matches the path of a Go file. No valid cell matches, because go is a keyword.
 var goFileName = regexp.MustCompile(`^(/?[\w.-]+)+\.go$`)
 
-// runExec runs the cell in each selected namespace. Only the farm can check its options.
+// runExec runs the cell as a step in several namespaces, or as one task. It leaves the check of the
+// options to the farm.
 func (a *actions) runExec(ctx context.Context, o *execOptions) error {
 	if goFileName.MatchString(o.code) {
 		return usage.Errorf("exec: %s is a file name, not code: use \"farm exec %s - < %s\"", o.code, o.task.Namespace, o.code)
@@ -97,12 +98,13 @@ func (a *actions) runExec(ctx context.Context, o *execOptions) error {
 	return a.execOne(ctx, conn, src, o)
 }
 
+// execOne checks the cell against its only namespace, and then runs it as a single task.
 func (a *actions) execOne(ctx context.Context, conn *connect.Connection, src work.Source, o *execOptions) error {
 	t := o.task
 	if t.Delay == 0 { // otherwise the namespace can change before the start
 		// A cell whose ID has already run is skipped, so it need not compile any more.
 		if err := src.CheckIn(ctx, conn, t.Namespace); err != nil && !assist.IsSkipped(ctx, conn.Client, t.Namespace, t.ID) {
-			if _, missing := conn.Namespace(t.Namespace).Show(ctx); errors.Is(missing, tasks.ErrNotFound) {
+			if _, showErr := conn.Namespace(t.Namespace).Show(ctx); errors.Is(showErr, tasks.ErrNotFound) {
 				a.io.Message("namespace %s is new, so it has no variables yet", t.Namespace)
 			}
 			return work.TaskEnd(a.io, src, nil, err, "")

@@ -17,8 +17,8 @@ import (
 	"farm/tasks"
 )
 
-// logsPause is the time for which logsSoFar waits for the output of a running task.
-const logsPause = 500 * time.Millisecond
+// existingOutputWait is the time for which logsSoFar waits for the output of a running task.
+const existingOutputWait = 500 * time.Millisecond
 
 func (a *actions) logsCommand() *cli.Command {
 	var follow bool
@@ -50,41 +50,46 @@ func (a *actions) logsCommand() *cli.Command {
 				return usage.Errorf("logs: --attempt needs a number from 1, and excludes -f and --json")
 			}
 			return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
+				id := args[0]
 				if attempt > 0 {
-					return explainID(ctx, conn, args[0], a.earlierLogs(ctx, conn, args[0], attempt))
+					return withIDAdvice(ctx, conn, id, a.attemptLogs(ctx, conn, id, attempt))
 				}
-				return explainID(ctx, conn, args[0], a.runLogs(ctx, conn, args[0], follow, c.Bool("json")))
+				return withIDAdvice(ctx, conn, id, a.runLogs(ctx, conn, id, follow, c.Bool("json")))
 			})
 		}),
 	}
 }
 
-// explainID adds advice to the error for a missing task, if the ID belongs to a job or a namespace.
-func explainID(ctx context.Context, conn *connect.Connection, id string, err error) error {
+// withIDAdvice adds advice to the error for a missing task, if the ID belongs to a job or a
+// namespace.
+func withIDAdvice(ctx context.Context, conn *connect.Connection, id string, err error) error {
 	if errors.Is(err, tasks.ErrNotFound) {
-		if _, noJob := conn.JobHandle(id).Get(ctx); noJob == nil {
+		if _, jobErr := conn.JobHandle(id).Get(ctx); jobErr == nil {
 			return fmt.Errorf(`%w; that is a job: "farm task list --job %s" lists its tasks, and "farm job results %[2]s" prints its results`, err, id)
 		}
-		if _, noNamespace := conn.Namespace(id).Show(ctx); noNamespace == nil {
+		if _, nsErr := conn.Namespace(id).Show(ctx); nsErr == nil {
 			return fmt.Errorf(`%w; that is a namespace: "farm logs --ns %s" prints the output of its tasks`, err, id)
 		}
 	}
 	return err
 }
 
-func (a *actions) runLogs(ctx context.Context, conn *connect.Connection, id string, toEnd, asJSON bool) error {
-	i, err := conn.Get(ctx, id)
+// runLogs prints the output of the task, loop or job with an ID. With follow, it continues until
+// that work ends.
+func (a *actions) runLogs(ctx context.Context, conn *connect.Connection, id string, follow, asJSON bool) error {
+	info, err := conn.Get(ctx, id)
 	if err != nil {
 		// Without such a task, try the ID as a loop, and then as a job.
-		if _, err := loopInstead(ctx, conn, id, err); err != nil {
-			return a.jobLogsInstead(ctx, conn, id, err, toEnd, asJSON)
+		if _, err := fallBackToLoop(ctx, conn, id, err); err != nil {
+			return a.fallBackToJobLogs(ctx, conn, id, err, follow, asJSON)
 		}
-		return a.loopLogs(ctx, conn, id, toEnd, asJSON)
+		return a.loopLogs(ctx, conn, id, follow, asJSON)
 	}
 	switch {
 	case asJSON:
-		return a.io.PrintJSON(view.Task(i))
-	case toEnd && !i.State.Final():
+		return a.io.PrintJSON(view.Task(info))
+	case follow && !info.State.Final():
+		// The task may belong to a job that the local farm holds back.
 		if err := a.farm.ContinueJobOf(ctx, conn, id); err != nil {
 			return err
 		}
@@ -93,35 +98,36 @@ func (a *actions) runLogs(ctx context.Context, conn *connect.Connection, id stri
 			work.ReportWorkContinues(ctx, a.io, "task "+id, "farm logs -f "+id)
 		}
 		return err
-	case !i.State.Final():
+	case !info.State.Final():
 		return a.logsSoFar(ctx, conn, id)
 	}
-	console.NewOutput(a.io).Finish(i)
+	console.NewOutput(a.io).Finish(info)
 	return nil
 }
 
-// earlierLogs prints the output of one attempt.
-func (a *actions) earlierLogs(ctx context.Context, conn *connect.Connection, id string, attempt int) error {
-	i, err := conn.Get(ctx, id)
+// attemptLogs prints the output of one attempt.
+func (a *actions) attemptLogs(ctx context.Context, conn *connect.Connection, id string, attempt int) error {
+	info, err := conn.Get(ctx, id)
 	if err != nil {
 		return err
 	}
-	if attempt == i.Attempt {
-		return a.runLogs(ctx, conn, id, false, false)
+	if attempt == info.Attempt { // the newest attempt, whose output is that of the task
+		const follow, asJSON = false, false
+		return a.runLogs(ctx, conn, id, follow, asJSON)
 	}
-	for _, e := range i.Earlier {
-		if e.Number == attempt {
-			console.NewOutput(a.io).Finish(&tasks.Info{Stdout: e.Stdout, Stderr: e.Stderr})
+	for _, earlier := range info.Earlier {
+		if earlier.Number == attempt {
+			console.NewOutput(a.io).Finish(&tasks.Info{Stdout: earlier.Stdout, Stderr: earlier.Stderr})
 			return nil
 		}
 	}
-	return fmt.Errorf("logs: %w: farm has no output of attempt %d of task %s, which had %d attempts", tasks.ErrNotFound, attempt, id, i.Attempt)
+	return fmt.Errorf("logs: %w: farm has no output of attempt %d of task %s, which had %d attempts", tasks.ErrNotFound, attempt, id, info.Attempt)
 }
 
 // logsSoFar prints the existing output of a running task. It follows the task for a moment, because
 // a watch first delivers all existing output.
 func (a *actions) logsSoFar(ctx context.Context, conn *connect.Connection, id string) error {
-	ctx, cancel := context.WithTimeout(ctx, logsPause)
+	ctx, cancel := context.WithTimeout(ctx, existingOutputWait)
 	defer cancel()
 	_, err := work.Follow(ctx, a.io, conn, id, true)
 	if errors.Is(err, context.DeadlineExceeded) {

@@ -18,24 +18,24 @@ import (
 // jobLogsPage is the number of tasks that one request of "farm logs JOB" lists.
 const jobLogsPage = 1000
 
-// jobLogsInstead prints the output of the job with an ID, after the search for a task with that ID
-// has failed. ofTask is the error of that search. jobLogsInstead returns it if there is no such job
-// either.
-func (a *actions) jobLogsInstead(ctx context.Context, conn *connect.Connection, id string, ofTask error, follow, asJSON bool) error {
-	if !errors.Is(ofTask, tasks.ErrNotFound) {
-		return ofTask
+// fallBackToJobLogs prints the output of the job with an ID, after the search for a task with that
+// ID has failed. taskErr is the error of that search. fallBackToJobLogs returns it if there is no
+// such job either.
+func (a *actions) fallBackToJobLogs(ctx context.Context, conn *connect.Connection, id string, taskErr error, follow, asJSON bool) error {
+	if !errors.Is(taskErr, tasks.ErrNotFound) {
+		return taskErr
 	}
-	j, err := conn.JobHandle(id).Get(ctx)
+	job, err := conn.JobHandle(id).Get(ctx)
 	if err != nil {
-		return ofTask
+		return taskErr
 	}
 	if follow {
-		if err := a.farm.ContinueHeld(ctx, conn.Client, j); err != nil {
+		if err := a.farm.ContinueHeld(ctx, conn.Client, job); err != nil {
 			return err
 		}
 	}
-	l := &jobLogs{io: a.io, conn: conn, job: id, asJSON: asJSON}
-	if err = l.print(ctx, j, follow); err != nil {
+	l := &jobLogs{io: a.io, conn: conn, jobID: id, asJSON: asJSON}
+	if err = l.print(ctx, job, follow); err != nil {
 		work.ReportWorkContinues(ctx, a.io, "job "+id, "farm logs -f "+id)
 	}
 	return err
@@ -45,42 +45,42 @@ func (a *actions) jobLogsInstead(ctx context.Context, conn *connect.Connection, 
 type jobLogs struct {
 	io     *console.Streams
 	conn   *connect.Connection
-	job    string
+	jobID  string
 	asJSON bool
 
-	since     time.Time       // the latest time at which a printed task has ended
-	known     map[string]bool // the tasks with that end; further tasks can end at the same time
-	found     uint64          // the number of tasks so far
-	hasOutput bool
+	since          time.Time       // the latest time at which a printed task has ended
+	printedAtSince map[string]bool // IDs of the printed tasks that ended then; others can follow
+	endedCount     uint64          // finished tasks found so far
+	hasOutput      bool
 }
 
-// print prints the tasks that have ended. With follow, it continues until the job ends. The state j
-// must be read before the tasks, so that no task of a finished job is missed.
-func (l *jobLogs) print(ctx context.Context, j *tasks.Job, follow bool) (err error) {
+// print prints the tasks that have ended. With follow, it continues until the job ends. The job
+// is always read before its tasks, so that no task of a finished job is missed.
+func (l *jobLogs) print(ctx context.Context, job *tasks.Job, follow bool) (err error) {
 	for {
 		if err := l.printEnded(ctx); err != nil {
 			return err
 		}
-		if tasks.State(j.State).Final() {
+		if tasks.State(job.State).Final() {
 			break
 		}
 		if !follow {
-			l.io.Message("job %s has not finished; -f follows its output", l.job)
+			l.io.Message("job %s has not finished; -f follows its output", l.jobID)
 			return nil
 		}
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-time.After(logsPoll):
+		case <-time.After(logsPollInterval):
 		}
-		if j, err = l.conn.JobHandle(l.job).Get(ctx); err != nil {
+		if job, err = l.conn.JobHandle(l.jobID).Get(ctx); err != nil {
 			return err
 		}
 	}
-	if l.found < j.Total {
-		l.io.Message("the output lacks %d of the %d tasks of job %s, because farm has removed them, or your token cannot read them", j.Total-l.found, j.Total, l.job)
+	if l.endedCount < job.Total {
+		l.io.Message("the output lacks %d of the %d tasks of job %s, because farm has removed them, or your token cannot read them", job.Total-l.endedCount, job.Total, l.jobID)
 	} else if !l.hasOutput {
-		l.io.Message(`farm has no output of job %s; "farm job results %[1]s" prints its results`, l.job)
+		l.io.Message(`farm has no output of job %s; "farm job results %[1]s" prints its results`, l.jobID)
 	}
 	return nil
 }
@@ -91,14 +91,14 @@ func (l *jobLogs) printEnded(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	l.found += uint64(len(ended))
+	l.endedCount += uint64(len(ended))
 	slices.SortFunc(ended, func(a, b jobTask) int { return cmp.Compare(a.order, b.order) })
 	for _, t := range ended {
 		if t.end.After(l.since) {
-			l.since, l.known = t.end, map[string]bool{}
+			l.since, l.printedAtSince = t.end, map[string]bool{}
 		}
 		if t.end.Equal(l.since) {
-			l.known[t.id] = true
+			l.printedAtSince[t.id] = true
 		}
 		if err := l.printTask(ctx, t.id); err != nil {
 			return err
@@ -110,12 +110,13 @@ func (l *jobLogs) printEnded(ctx context.Context) error {
 // jobTask is a finished task of a job.
 type jobTask struct {
 	id    string
-	order uint64
+	order uint64 // position in the order of submission
 	end   time.Time
 }
 
+// findEnded returns the finished tasks that printEnded has not printed yet.
 func (l *jobLogs) findEnded(ctx context.Context) (ended []jobTask, err error) {
-	filter := tasks.Filter{Job: l.job, Since: l.since, Limit: jobLogsPage}
+	filter := tasks.Filter{Job: l.jobID, Since: l.since, Limit: jobLogsPage}
 	for cursor := ""; ; {
 		page, err := l.conn.Search(ctx, filter, cursor)
 		if err != nil {
@@ -124,10 +125,10 @@ func (l *jobLogs) findEnded(ctx context.Context) (ended []jobTask, err error) {
 		if page.Indexing {
 			return nil, fmt.Errorf("logs: %w: the leader has just started, and still reads its finished tasks; try again in a moment", tasks.ErrUnavailable)
 		}
-		for _, i := range page.Tasks {
-			isKnown := l.known[i.ID] && i.Finished.Equal(l.since)
-			if i.State.Final() && !isKnown {
-				ended = append(ended, jobTask{i.ID, i.Order, i.Finished})
+		for _, info := range page.Tasks {
+			isPrinted := l.printedAtSince[info.ID] && info.Finished.Equal(l.since)
+			if info.State.Final() && !isPrinted {
+				ended = append(ended, jobTask{id: info.ID, order: info.Order, end: info.Finished})
 			}
 		}
 		if page.Next == "" {
@@ -138,7 +139,7 @@ func (l *jobLogs) findEnded(ctx context.Context) (ended []jobTask, err error) {
 }
 
 func (l *jobLogs) printTask(ctx context.Context, id string) error {
-	i, err := l.conn.Get(ctx, id)
+	info, err := l.conn.Get(ctx, id)
 	switch {
 	case errors.Is(err, tasks.ErrNotFound):
 		l.io.Message("task %s was removed meanwhile", id)
@@ -147,12 +148,12 @@ func (l *jobLogs) printTask(ctx context.Context, id string) error {
 		return err
 	case l.asJSON:
 		l.hasOutput = true
-		return l.io.PrintJSON(view.Task(i))
-	case i.Stdout == "" && i.Stderr == "":
+		return l.io.PrintJSON(view.Task(info))
+	case info.Stdout == "" && info.Stderr == "":
 		return nil
 	}
 	l.hasOutput = true
-	l.io.Message("task %s, %s", i.ID, outcomeText(i))
-	printOutput(l.io, i)
+	l.io.Message("task %s, %s", info.ID, outcomeText(info))
+	printOutput(l.io, info)
 	return nil
 }

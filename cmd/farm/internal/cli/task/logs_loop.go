@@ -27,14 +27,14 @@ func (a *actions) loopLogs(ctx context.Context, conn *connect.Connection, id str
 	if isEmpty {
 		a.io.Message("farm has no output of loop %s", id)
 	}
-	l, err := conn.Loop(ctx, id)
+	loop, err := conn.Loop(ctx, id)
 	switch {
 	case err != nil:
 		return err
-	case l.State == tasks.Running && !follow:
-		a.io.Message("%s; -f follows its output", view.LoopSummary(l))
+	case loop.State == tasks.Running && !follow:
+		a.io.Message("%s; -f follows its output", view.LoopSummary(loop))
 	case follow:
-		a.io.Message("%s", view.LoopSummary(l))
+		a.io.Message("%s", view.LoopSummary(loop))
 	}
 	return nil
 }

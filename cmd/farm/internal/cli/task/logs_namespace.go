@@ -17,9 +17,12 @@ import (
 	"farm/tasks"
 )
 
-// logsPoll is the interval at which "farm logs -f --ns" asks for further tasks.
-const logsPoll = time.Second
+// logsPollInterval is the interval at which "farm logs -f" asks for further tasks of a namespace or
+// job.
+const logsPollInterval = time.Second
 
+// namespaceLogs implements "farm logs --ns". It prints the output of the latest finished tasks, and
+// with -f polls for further ones.
 func (a *actions) namespaceLogs(c *cli.Context, args []string) error {
 	switch {
 	case len(args) > 0 || c.IsSet("attempt"):
@@ -30,23 +33,23 @@ func (a *actions) namespaceLogs(c *cli.Context, args []string) error {
 		return usage.Errorf("logs: --limit must be positive")
 	}
 	return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
-		ends := &endedTasks{conn: conn, namespace: c.String("ns"), newest: map[tasks.State][]*tasks.Info{}}
-		err := a.printLatestLogs(ctx, ends, c.Int("limit"), c.Bool("json"))
+		reader := &endedTaskReader{conn: conn, namespace: c.String("ns"), newest: map[tasks.State][]*tasks.Info{}}
+		err := a.printLatestLogs(ctx, reader, c.Int("limit"), c.Bool("json"))
 		if err != nil || !c.Bool("f") {
 			return err
 		}
-		return a.followLogs(ctx, ends, c.Bool("json"))
+		return a.followLogs(ctx, reader, c.Bool("json"))
 	})
 }
 
-func (a *actions) printLatestLogs(ctx context.Context, ends *endedTasks, limit int, asJSON bool) error {
+func (a *actions) printLatestLogs(ctx context.Context, reader *endedTaskReader, limit int, asJSON bool) error {
 	// One task beyond the limit shows whether there are earlier ones.
-	list, err := ends.next(ctx, min(limit, math.MaxInt-1)+1)
+	list, err := reader.next(ctx, min(limit, math.MaxInt-1)+1) // min prevents an overflow
 	switch {
 	case err != nil:
 		return err
 	case len(list) == 0:
-		a.io.Message("farm keeps no finished task of %s", ends.namespace)
+		a.io.Message("farm keeps no finished task of %s", reader.namespace)
 	case len(list) > limit:
 		a.io.Message("there are earlier tasks, which a higher --limit adds")
 		list = list[len(list)-limit:]
@@ -54,14 +57,14 @@ func (a *actions) printLatestLogs(ctx context.Context, ends *endedTasks, limit i
 	return a.printLogs(list, asJSON)
 }
 
-func (a *actions) followLogs(ctx context.Context, ends *endedTasks, asJSON bool) error {
+func (a *actions) followLogs(ctx context.Context, reader *endedTaskReader, asJSON bool) error {
 	for {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-time.After(logsPoll):
+		case <-time.After(logsPollInterval):
 		}
-		list, err := ends.next(ctx, math.MaxInt)
+		list, err := reader.next(ctx, math.MaxInt)
 		if err != nil {
 			return err
 		}
@@ -72,37 +75,37 @@ func (a *actions) followLogs(ctx context.Context, ends *endedTasks, asJSON bool)
 }
 
 func (a *actions) printLogs(list []*tasks.Info, asJSON bool) error {
-	for _, i := range list {
+	for _, info := range list {
 		if asJSON {
-			if err := a.io.PrintJSON(view.Task(i)); err != nil {
+			if err := a.io.PrintJSON(view.Task(info)); err != nil {
 				return err
 			}
 			continue
 		}
-		a.io.Message("%s task %s, %s in %s, %s", i.Finished.Format(time.RFC3339), i.ID, view.WorkText(i), i.Namespace, outcomeText(i))
-		printOutput(a.io, i)
+		a.io.Message("%s task %s, %s in %s, %s", info.Finished.Format(time.RFC3339), info.ID, view.WorkText(info), info.Namespace, outcomeText(info))
+		printOutput(a.io, info)
 	}
 	return nil
 }
 
 // outcomeText returns the state of a finished task, with the error if it has failed.
-func outcomeText(i *tasks.Info) string {
-	if i.State == tasks.Failed {
-		return fmt.Sprintf("failed: %v", i.Err())
+func outcomeText(info *tasks.Info) string {
+	if info.State == tasks.Failed {
+		return fmt.Sprintf("failed: %v", info.Err())
 	}
-	return string(i.State)
+	return string(info.State)
 }
 
 // printOutput prints the output of a finished task in complete lines.
-func printOutput(streams *console.Streams, i *tasks.Info) {
+func printOutput(streams *console.Streams, info *tasks.Info) {
 	out := console.NewOutput(streams)
-	out.Finish(i)
+	out.Finish(info)
 	out.EndLines()
 }
 
-// endedTasks reads the finished tasks of a namespace. It asks for each state by itself, because a
-// list of all states begins with the unfinished tasks, which can be any number.
-type endedTasks struct {
+// endedTaskReader reads the finished tasks of a namespace. It asks for each state by itself,
+// because a list of all states begins with the unfinished tasks, which can be any number.
+type endedTaskReader struct {
 	conn      *connect.Connection
 	namespace string
 	newest    map[tasks.State][]*tasks.Info // for each state, the tasks with the latest end time so far
@@ -110,15 +113,17 @@ type endedTasks struct {
 
 // next returns the tasks that have ended since its last call, the oldest first. The limit applies
 // to each state.
-func (e *endedTasks) next(ctx context.Context, limit int) (all []*tasks.Info, err error) {
+func (r *endedTaskReader) next(ctx context.Context, limit int) (ended []*tasks.Info, err error) {
 	for _, state := range []tasks.State{tasks.Succeeded, tasks.Failed, tasks.Cancelled} {
-		f := tasks.Filter{Namespace: e.namespace, State: state, Limit: limit}
-		// The keys are Info.Order, which identifies a task.
-		known := map[uint64]bool{}
-		for _, i := range e.newest[state] {
-			f.Since, known[i.Order] = i.Finished, true // further tasks can end at the same time
+		filter := tasks.Filter{Namespace: r.namespace, State: state, Limit: limit}
+		// Further tasks can end at the same time as the newest ones. So the search includes that
+		// time, and the tasks that were already returned are dropped.
+		returned := map[uint64]bool{} // by Info.Order, which identifies a task
+		for _, info := range r.newest[state] {
+			filter.Since = info.Finished
+			returned[info.Order] = true
 		}
-		list, err := e.conn.List(ctx, f)
+		list, err := r.conn.List(ctx, filter)
 		if err != nil {
 			return nil, err
 		}
@@ -126,11 +131,11 @@ func (e *endedTasks) next(ctx context.Context, limit int) (all []*tasks.Info, er
 			continue
 		}
 		last := slices.MaxFunc(list, byEnd).Finished
-		e.newest[state] = slices.DeleteFunc(slices.Clone(list), func(i *tasks.Info) bool { return i.Finished.Before(last) })
-		all = append(all, slices.DeleteFunc(list, func(i *tasks.Info) bool { return known[i.Order] })...)
+		r.newest[state] = slices.DeleteFunc(slices.Clone(list), func(info *tasks.Info) bool { return info.Finished.Before(last) })
+		ended = append(ended, slices.DeleteFunc(list, func(info *tasks.Info) bool { return returned[info.Order] })...)
 	}
-	slices.SortFunc(all, byEnd)
-	return all, nil
+	slices.SortFunc(ended, byEnd)
+	return ended, nil
 }
 
 func byEnd(a, b *tasks.Info) int {

@@ -29,9 +29,11 @@ func (o *stepOptions) withResumeAdvice(err error, id string, names []string, src
 	if !ok {
 		return err
 	}
-	words := o.repetition(id, view.ResumeValue(refusal.Resume), group.Selection(names))
+	words := o.commandWords(id, view.ResumeValue(refusal.Resume), group.Selection(names))
+	// The last word can be the source. The remedy must fit into one line, so a cell with several
+	// lines goes to standard input, through printf.
 	last := len(words) - 1
-	if o.verb == "exec" && strings.ContainsFunc(words[last], unicode.IsControl) { // the command must fit into one line
+	if o.verb == "exec" && strings.ContainsFunc(words[last], unicode.IsControl) {
 		words[last] = "-"
 	}
 	if isPiped := src.Text != "" && words[last] == "-"; isPiped {
@@ -71,33 +73,37 @@ func (a *actions) submitTask(ctx context.Context, conn *connect.Connection, t ta
 		return a.sendTask(ctx, conn, t)
 	}
 	earlier, _ := conn.Get(ctx, t.ID) // the submission itself reports a farm that does not answer
+	// A cell that Ctrl-C has cancelled would block its ID, so remove it.
 	if isNamedCell(&t) && isInterrupted(earlier, t.Namespace) {
 		if err := conn.Drop(ctx, t.ID); err != nil {
 			return nil, err
 		}
 		earlier = nil
 	}
-	h, err := a.sendTask(ctx, conn, t)
-	if err != nil || h.Existing == "" { // Existing is the state of an earlier task with this ID
-		return h, err
+	submitted, err := a.sendTask(ctx, conn, t)
+	if err != nil || submitted.Existing == "" { // Existing is the state of an earlier task with this ID
+		return submitted, err
+	}
+	existing, _ := conn.Get(ctx, t.ID)
+	if existing == nil { // it cannot be read, so there is nothing to tell
+		return submitted, nil
 	}
 	// If the client had to repeat its request, the existing task can be the one that this very
-	// command has created.
-	switch existing, _ := conn.Get(ctx, t.ID); {
-	case existing == nil: // it cannot be read, so there is nothing to tell
+	// command has created. Neither case applies to that task.
+	switch {
 	case !existing.RanAt.IsZero(): // the task has expired, but its namespace remembers the success
 		a.io.Message("%s", warning.SkippedTask(t.ID, existing.RanAt))
 	case earlier != nil && earlier.Order == existing.Order: // the same task as before the submission
-		a.tellKeptOptions(earlier, &t)
-		if h.Existing == tasks.Succeeded {
+		a.warnOfKeptOptions(earlier, &t)
+		if submitted.Existing == tasks.Succeeded {
 			a.io.Message("%s", warning.SkippedTask(t.ID, existing.Finished))
 		}
 	}
-	return h, nil
+	return submitted, nil
 }
 
-// isNamedCell reports whether a task is a cell of a script. The IDs of other tasks are idempotency
-// keys.
+// isNamedCell reports whether a task is a cell of a script: it runs in a namespace, and the user
+// has chosen its ID. The IDs of other tasks only prevent duplicates.
 func isNamedCell(t *tasks.Task) bool {
 	return t.Namespace != "" && t.Source != "" && t.Job == "" && !group.IsGenerated(t.ID)
 }
@@ -118,9 +124,10 @@ func isInterrupted(earlier *tasks.Info, namespace string) bool {
 // stopped.
 const cancelTimeout = 5 * time.Second
 
-// awaitCancellation lets the next start of a script find its cell cancelled, and not still running.
+// awaitCancellation waits for the end of a cancelled cell, so that the next start of its script
+// does not find it still running.
 func awaitCancellation(ctx context.Context, conn *connect.Connection, id string) {
-	late, done := context.WithTimeout(context.WithoutCancel(ctx), cancelTimeout)
-	defer done()
-	_, _ = conn.Wait(late, id) // the command reports the interruption in any case
+	waitCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cancelTimeout)
+	defer cancel()
+	_, _ = conn.Wait(waitCtx, id) // the command reports the interruption in any case
 }

@@ -18,8 +18,8 @@ const slowAfter = 2 * time.Second
 // caller must call end.
 func explainWaiting(ctx context.Context, streams *console.Streams, conn *connect.Connection, id string) (end func()) {
 	return callIfSlow(ctx, streams, func(ctx context.Context) {
-		if i, err := conn.Get(ctx, id); err == nil && i.State == tasks.Queued && i.Waiting != "" {
-			streams.Message("task %s waits for: %s", id, i.Waiting)
+		if info, err := conn.Get(ctx, id); err == nil && info.State == tasks.Queued && info.Waiting != "" {
+			streams.Message("task %s waits for: %s", id, info.Waiting)
 		}
 	})
 }

@@ -23,7 +23,12 @@ import (
 	"farm/tasks"
 )
 
-// stepOptions are the options that "farm exec" and "farm submit" share.
+// "farm exec", "farm submit" and "farm call" run a step if they get several namespaces, or a flag
+// such as --messages or --rounds. This file has these flags, and runStep, which runs the step.
+// After a failure, the user gets a command line that completes the step, so stepOptions also
+// remembers what the user has typed.
+
+// stepOptions are the options that "farm exec", "farm submit" and "farm call" share.
 type stepOptions struct {
 	messages   bool
 	partsOnly  bool // --messages=false
@@ -36,12 +41,12 @@ type stepOptions struct {
 	addr       string
 
 	verb       string
-	typedFlags []writtenFlag // the flags as typed, for repetition; without --id, --resume and --ns
+	typedFlags []typedFlag // the flags as typed, for commandWords; without --id, --resume and --ns
 	args       []string
 }
 
-// writtenFlag is a flag with its words in the command line.
-type writtenFlag struct {
+// typedFlag is a flag with its words in the command line.
+type typedFlag struct {
 	name  string
 	words []string
 }
@@ -62,6 +67,16 @@ func (o *stepOptions) stepFlags() []cli.Flag {
 	}
 }
 
+func (o *stepOptions) setRounds(text string) (err error) {
+	o.rounds, err = view.ParseRounds(text)
+	return err
+}
+
+func (o *stepOptions) setStoreEvery(text string) (err error) {
+	o.storeEvery, err = view.ParseStoreEvery(text)
+	return err
+}
+
 // read takes the remaining options from the command line.
 func (o *stepOptions) read(c *cli.Context) error {
 	if o.storeEvery > 0 && o.rounds == 0 {
@@ -70,27 +85,30 @@ func (o *stepOptions) read(c *cli.Context) error {
 	o.addr, o.json = c.String("addr"), c.Bool("json")
 	o.partsOnly = c.IsSet("messages") && !o.messages
 	o.verb, o.args = c.Command.Name, c.Args().Slice()
-	// Keep the flags as the user has typed them. They are the words between the verb and its
-	// arguments.
+	o.rememberFlags(c)
+	return nil
+}
+
+// rememberFlags fills o.typedFlags from the words between the verb and its arguments.
+func (o *stepOptions) rememberFlags(c *cli.Context) {
 	// Lineage()[1] is the context of "farm" itself, whose arguments begin with the verb.
 	words := c.Lineage()[1].Args().Tail()
 	words = words[:len(words)-len(o.args)]
 	for len(words) > 0 && words[0] != "--" {
 		name, _, hasValue := strings.Cut(strings.TrimLeft(words[0], "-"), "=")
-		length := 2
-		if hasValue || len(words) == 1 || isSwitch(c.Command.Flags, name) {
+		length := 2 // the flag and its value
+		if hasValue || len(words) == 1 || isBoolFlag(c.Command.Flags, name) {
 			length = 1
 		}
 		if name != "id" && name != "resume" && name != "ns" {
-			o.typedFlags = append(o.typedFlags, writtenFlag{name, words[:length]})
+			o.typedFlags = append(o.typedFlags, typedFlag{name: name, words: words[:length]})
 		}
 		words = words[length:]
 	}
-	return nil
 }
 
-// isSwitch reports whether the flag with a name takes no value.
-func isSwitch(flags []cli.Flag, name string) bool {
+// isBoolFlag reports whether the flag with a name takes no value.
+func isBoolFlag(flags []cli.Flag, name string) bool {
 	return slices.ContainsFunc(flags, func(f cli.Flag) bool {
 		_, ok := f.(*cli.BoolFlag)
 		return ok && slices.Contains(f.Names(), name)
@@ -102,14 +120,14 @@ func (o *stepOptions) isStep(selection string) bool {
 	return tasks.IsSelection(selection) || o.messages || o.resume != "" || o.rounds > 0
 }
 
-// completion returns the command line that completes a step after a failure.
-func (o *stepOptions) completion(report *tasks.StepReport, selection string) string {
-	return quoteCommand(o.repetition(report.ID, view.StepResumeValue(report), selection))
+// resumeCommand returns the command line that completes a step after a failure.
+func (o *stepOptions) resumeCommand(report *tasks.StepReport, selection string) string {
+	return quoteCommand(o.commandWords(report.ID, view.StepResumeValue(report), selection))
 }
 
-// repetition returns the words of the present command with an ID, and with a value for --resume
+// commandWords returns the words of the present command with an ID, and with a value for --resume
 // unless that is empty.
-func (o *stepOptions) repetition(id, resume, selection string) []string {
+func (o *stepOptions) commandWords(id, resume, selection string) []string {
 	words := []string{"farm", o.verb, "--id", id}
 	if resume != "" {
 		words = append(words, "--resume", resume)
@@ -118,12 +136,13 @@ func (o *stepOptions) repetition(id, resume, selection string) []string {
 		words = append(words, flag.words...)
 	}
 	args := slices.Clone(o.args)
-	if o.verb != "submit" {
-		args[0] = selection
-	} else {
+	if o.verb == "submit" {
 		words = append(words, "--ns", selection)
+	} else { // the other verbs take the namespaces as their first argument
+		args[0] = selection
 	}
-	if slices.ContainsFunc(args, func(arg string) bool { return len(arg) > 1 && arg[0] == '-' }) {
+	looksLikeFlag := func(arg string) bool { return len(arg) > 1 && arg[0] == '-' }
+	if slices.ContainsFunc(args, looksLikeFlag) {
 		words = append(words, "--")
 	}
 	return append(words, args...)
@@ -145,24 +164,30 @@ func (a *actions) runStep(ctx context.Context, conn *connect.Connection, src wor
 		return err
 	}
 	out := &stepOutput{actions: a, conn: conn, src: src, options: o, call: t.Call, labelled: tasks.IsSelection(t.Namespace)}
-	out.alone = len(selected.Names()) == 1
-	out.typos.SetLimit(parallelRemovals)
+	out.hasOneNamespace = len(selected.Names()) == 1
+	out.typoRemovals.SetLimit(parallelRemovals)
 	t.Namespace = "" // Step gives each part its namespace
 	if o.rounds > 0 {
 		return out.runLoop(ctx, selected, resumed, t)
 	}
-	if err := a.warnOfLoop(ctx, conn, t.ID, selected.Names()...); err != nil {
+	return out.runOnce(ctx, selected, resumed, t)
+}
+
+// runOnce runs a plain step, which has no rounds, in the selected namespaces, and shows its
+// results. resumed has the namespaces of --resume, and is nil without that flag.
+func (s *stepOutput) runOnce(ctx context.Context, selected, resumed *tasks.View, t tasks.Task) error {
+	o := s.options
+	if err := s.warnOfLoop(ctx, s.conn, t.ID, selected.Names()...); err != nil {
 		return err
 	}
-
 	var line atomic.Pointer[string]
 	line.Store(new(""))
-	bar := a.io.Progress(func() string { return *line.Load() })
+	bar := s.io.Progress(func() string { return *line.Load() })
 	// After --timeout, the command needs extra time to cancel the parts.
 	cmdline.NeedsCleanup(ctx)
 	tell := func(text string) {
 		defer bar.Pause()()
-		a.io.Message("%s", text)
+		s.io.Message("%s", text)
 	}
 	report, err := selected.Step(warning.To(ctx, tell), t, tasks.StepOptions{
 		Detach: o.detach,
@@ -172,40 +197,41 @@ func (a *actions) runStep(ctx context.Context, conn *connect.Connection, src wor
 			line.Store(new(console.Bar(int64(ended), int64(total)) + " " + view.MessageProgress(messages, failed)))
 		},
 		Result: func(ns string, info *tasks.Info, err error) {
-			if err != nil || o.json || o.detach || hasOutput(info) { // the line would flicker otherwise
+			// Pause the bar only for a result that prints something, or the bar would flicker.
+			if err != nil || o.json || o.detach || hasOutput(info) {
 				defer bar.Pause()()
 			}
-			out.add(ctx, ns, info, err)
+			s.add(ctx, ns, info, err)
 		},
 	})
 	bar.End()
-	out.end()
+	s.end()
 	if report == nil { // the step has not started
-		return o.withResumeAdvice(err, t.ID, selected.Names(), src)
+		return o.withResumeAdvice(err, t.ID, selected.Names(), s.src)
 	}
-	out.showNotices(report)
-	ofFiles := out.saveFilesOfMessages(ctx, report, t.KeepFailedFiles)
+	s.showNotices(report)
+	filesErr := s.saveFilesOfMessages(ctx, report, t.KeepFailedFiles)
 	if o.detach {
-		a.farm.WarnLocalFarmStops(conn)
+		s.farm.WarnLocalFarmStops(s.conn)
 	}
-	if refusal, isEdited := errors.AsType[*tasks.ReplayError](err); isEdited {
+	if refusal, ok := errors.AsType[*tasks.ReplayError](err); ok { // see restart.go
 		return refusal
 	}
 	// A complete step has taken effect everywhere, so --resume would not help.
-	lacksOnlyResults := len(out.failed) > 0 && view.IsComplete(report)
+	lacksOnlyResults := len(s.failed) > 0 && view.IsComplete(report)
 	if err != nil && !lacksOnlyResults {
-		out.reportIncomplete(report, selected, t.ID != "")
-		if t.FailAfterLosses == 1 {
-			a.io.Message("--resume repeats a part in spite of --fail-after-losses 1, so first check what that part has done outside farm")
+		s.reportIncomplete(report, selected, t.ID != "")
+		if t.FailAfterLosses == 1 { // the user does not want a part to run twice
+			s.io.Message("--resume repeats a part in spite of --fail-after-losses 1, so first check what that part has done outside farm")
 		}
 	}
 	switch {
-	case len(out.failed) > 0:
-		return cmdline.ReportedFailures(len(selected.Names()), out.failed)
+	case len(s.failed) > 0:
+		return cmdline.ReportedFailures(len(selected.Names()), s.failed)
 	case len(report.Messages.Failed) > 0:
 		return fmt.Errorf("%w (%w)", cmdline.ErrSilent, report.Messages.Failed[0])
 	}
-	return cmp.Or(err, ofFiles)
+	return cmp.Or(err, filesErr)
 }
 
 func (s *stepOutput) showNotices(report *tasks.StepReport) {
@@ -214,17 +240,18 @@ func (s *stepOutput) showNotices(report *tasks.StepReport) {
 	}
 }
 
-// reportIncomplete says where a step has taken effect, and how to complete it.
+// reportIncomplete says where a step has taken effect, and how to complete it. hasOwnID means that
+// the user has chosen the ID of the step.
 func (s *stepOutput) reportIncomplete(report *tasks.StepReport, selected *tasks.View, hasOwnID bool) {
 	for _, line := range view.FailedMessages(report) {
 		s.io.Message("%s", line)
 	}
 	s.io.Message("%s", view.StepOutcome(report))
-	if slices.ContainsFunc(s.failed, view.IsIDConflict) {
+	if slices.ContainsFunc(s.failed, view.IsIDConflict) { // the same command would conflict again
 		return
 	}
 	if hasOwnID || len(report.Changed)+len(report.Unknown) > 0 { // otherwise the user can simply repeat the command
-		// The command has no pattern, because that can match other namespaces later.
-		s.io.Message("to complete the step: %s", s.options.completion(report, group.Selection(selected.Names())))
+		// The command names the namespaces, because a glob can match others later.
+		s.io.Message("to complete the step: %s", s.options.resumeCommand(report, group.Selection(selected.Names())))
 	}
 }

@@ -18,8 +18,8 @@ func (s *stepOutput) folderOf(ns string) string {
 	return s.options.outDir
 }
 
-// saveFilesOfMessages writes the files that the messages of a plain step have created, or tells the
-// user how to get them.
+// saveFilesOfMessages writes the files that the messages of a plain step (one without rounds) have
+// created, or tells the user how to get them. keepsFailed is --keep-failed-files.
 func (s *stepOutput) saveFilesOfMessages(ctx context.Context, report *tasks.StepReport, keepsFailed bool) error {
 	if ctx.Err() != nil {
 		return nil //nolint:nilerr // the caller reports the interruption
@@ -53,6 +53,8 @@ func (s *stepOutput) saveFilesOfMessages(ctx context.Context, report *tasks.Step
 	return conflicts
 }
 
+// reportEmptyFolders tells the user of each folder below --out-dir that has received no file.
+// work.SaveFiles prints that message for a task without files.
 func (s *stepOutput) reportEmptyFolders(ctx context.Context) (err error) {
 	for _, part := range s.withoutFiles {
 		err = errors.Join(err, work.SaveFiles(ctx, s.io, s.conn, part, s.folderOf(part.Namespace)))
@@ -64,11 +66,11 @@ func (s *stepOutput) reportEmptyFolders(ctx context.Context) (err error) {
 // step or loop.
 func (s *stepOutput) saveFilesOfFailedMessages(ctx context.Context, report *tasks.StepReport) {
 	for _, failed := range report.Messages.Failed {
-		e, hasRun := errors.AsType[*tasks.TaskError](failed)
-		if !hasRun || e.Task == "" {
+		taskErr, hasRun := errors.AsType[*tasks.TaskError](failed)
+		if !hasRun || taskErr.Task == "" {
 			continue
 		}
-		if info, err := s.conn.Get(ctx, e.Task); err == nil { // the failure stays the error of the command
+		if info, err := s.conn.Get(ctx, taskErr.Task); err == nil { // the failure stays the error of the command
 			work.SaveFailedFiles(ctx, s.io, s.conn, info, s.folderOf(failed.Namespace))
 		}
 	}

@@ -17,7 +17,8 @@ import (
 	"farm/tasks"
 )
 
-// parallelRemovals is the number of tasks with typos that a step removes at the same time.
+// parallelRemovals is the number of tasks that a step removes at the same time, if their cells have
+// not compiled.
 const parallelRemovals = 256
 
 // stepOutput shows the results of a step. On a terminal, consecutive namespaces with the same error
@@ -25,64 +26,73 @@ const parallelRemovals = 256
 // them.
 type stepOutput struct {
 	*actions
-	conn     *connect.Connection
-	src      work.Source
-	options  *stepOptions
-	call     string // Task.Call of the step
-	labelled bool   // each line begins with its namespace
-	alone    bool   // the step has one namespace, so the command ends with its error
+	conn            *connect.Connection
+	src             work.Source
+	options         *stepOptions
+	call            string // Task.Call of the step
+	labelled        bool   // each line begins with its namespace
+	hasOneNamespace bool   // the step has one namespace, so the command ends with its error
 
-	// lastParts is nil in a plain step. In a loop, it receives the facts about the files of
-	// successful parts.
+	// lastParts is nil in a plain step. In a loop, it has the successful parts of the last round by
+	// namespace, with only the fields about their files.
 	lastParts map[string]*tasks.Info
 	// withoutFiles has the successful parts of a plain step that have left nothing for --out-dir.
 	withoutFiles []*tasks.Info
 
-	typos       errgroup.Group // removes the tasks whose cells have not compiled
-	failed      []error
-	hasConflict bool     // the conflict of the step's ID was shown
-	lastShown   string   // identifies the newest error that was shown
-	repeated    []string // further namespaces with that error
+	typoRemovals  errgroup.Group // removes the tasks whose cells have not compiled
+	failed        []error        // one for each namespace that has failed
+	conflictShown bool           // the conflict of the step's ID was shown
+	lastError     string         // identifies the newest error that was shown
+	repeated      []string       // further namespaces with that error
 }
 
-// add shows the result of a namespace.
+// add shows the result of a namespace, and records its failure. info is nil if the namespace has
+// got no task, and err then says why.
 func (s *stepOutput) add(ctx context.Context, ns string, info *tasks.Info, err error) {
-	switch {
-	case info == nil: // no task exists, and err says why
-	case ctx.Err() != nil && info.State == tasks.Cancelled: // the report of the step names the namespace
-		err = context.Cause(ctx)
-	case s.options.detach:
-		err = s.showSubmitted(&tasks.Submitted{ID: info.ID, Existing: info.State}, s.call, s.options.json)
-	default:
-		err = s.showTask(ctx, ns, info)
+	if info != nil {
+		err = s.showPart(ctx, ns, info)
 	}
 	if err == nil {
 		return
 	}
 	s.failed = append(s.failed, err)
+	// Print no error that the command reports at its end, or that has been shown (ErrSilent).
 	_, endsCommand := errors.AsType[*tasks.ReplayError](err)
-	if s.alone || endsCommand || ctx.Err() != nil || errors.Is(err, cmdline.ErrSilent) {
+	if s.hasOneNamespace || endsCommand || ctx.Err() != nil || errors.Is(err, cmdline.ErrSilent) {
 		return
 	}
 	if info == nil && view.IsIDConflict(err) {
-		if s.hasConflict { // the outcome of the step lists the other namespaces
+		if s.conflictShown { // the outcome of the step lists the other namespaces
 			return
 		}
-		s.hasConflict = true
+		s.conflictShown = true
 	}
 	reason := err
 	// Compare errors without the task ID, which the wrapper adds.
 	if inner := errors.Unwrap(err); info == nil && inner != nil {
 		reason = inner
 	}
-	if !s.repeats(ns, reason.Error()) {
+	if !s.recordIfRepeated(ns, reason.Error()) {
 		s.io.Message("%s: %v", ns, err)
 	}
 }
 
+// showPart shows the task of a namespace, and returns its failure.
+func (s *stepOutput) showPart(ctx context.Context, ns string, info *tasks.Info) error {
+	switch {
+	case ctx.Err() != nil && info.State == tasks.Cancelled: // the report of the step names the namespace
+		return context.Cause(ctx)
+	case s.options.detach:
+		return s.showSubmitted(&tasks.Submitted{ID: info.ID, Existing: info.State}, s.call, s.options.json)
+	}
+	return s.showTask(ctx, ns, info)
+}
+
 // showTask shows a finished task, and writes its files.
 func (s *stepOutput) showTask(ctx context.Context, ns string, info *tasks.Info) error {
-	o, prefix, outDir := s.options, "", s.folderOf(ns)
+	o := s.options
+	outDir := s.folderOf(ns)
+	prefix := ""
 	if s.labelled {
 		prefix = ns + ": "
 	}
@@ -91,14 +101,16 @@ func (s *stepOutput) showTask(ctx context.Context, ns string, info *tasks.Info) 
 		console.Prefixed(s.io.Err, prefix, info.Stderr)
 	}
 	failure, failed := errors.AsType[*tasks.TaskError](info.Err())
-	if failed && o.verb == "exec" && o.rounds == 0 { // a loop needs its failed tasks
-		s.typos.Go(func() error {
+	// Remove a cell that has not compiled, so that no later retry runs it. A loop needs its failed
+	// tasks, so they stay.
+	if failed && o.verb == "exec" && o.rounds == 0 {
+		s.typoRemovals.Go(func() error {
 			assist.RemoveTypo(ctx, s.io, s.conn.Client, info.ID, failure)
 			return nil
 		})
 	}
 	var err error
-	if failed && !o.json && s.repeats(ns, fmt.Sprint(failure, failure.Stack)) {
+	if failed && !o.json && s.recordIfRepeated(ns, fmt.Sprint(failure, failure.Stack)) {
 		err = fmt.Errorf("%w (%w)", cmdline.ErrSilent, failure)
 	} else {
 		err = work.ShowOutcome(s.io, s.src, info, o.json, prefix)
@@ -107,7 +119,7 @@ func (s *stepOutput) showTask(ctx context.Context, ns string, info *tasks.Info) 
 		work.SaveFailedFiles(ctx, s.io, s.conn, info, outDir)
 		return err
 	}
-	if s.lastParts != nil {
+	if s.lastParts != nil { // in a loop, loopFolder writes the files
 		s.lastParts[ns] = &tasks.Info{ID: info.ID, CreatedBytes: info.CreatedBytes, Discarded: info.Discarded, FilesGone: info.FilesGone}
 		return nil
 	}
@@ -118,15 +130,15 @@ func (s *stepOutput) showTask(ctx context.Context, ns string, info *tasks.Info) 
 	return work.SaveFiles(ctx, s.io, s.conn, info, outDir)
 }
 
-// repeats reports whether a namespace has the error that was shown last, and then records it for
-// showRepeated. If it reports false, the caller must show the error.
-func (s *stepOutput) repeats(ns, text string) bool {
-	if s.io.ErrTerm && text == s.lastShown {
+// recordIfRepeated reports whether a namespace has the error that was shown last, and then records
+// it for showRepeated. If it reports false, the caller must show the error.
+func (s *stepOutput) recordIfRepeated(ns, text string) bool {
+	if s.io.ErrTerm && text == s.lastError {
 		s.repeated = append(s.repeated, ns)
 		return true
 	}
 	s.showRepeated()
-	s.lastShown = text
+	s.lastError = text
 	return false
 }
 
@@ -137,8 +149,9 @@ func (s *stepOutput) showRepeated() {
 	}
 }
 
+// end waits for the removals, and names the namespaces whose error was held back.
 func (s *stepOutput) end() {
-	_ = s.typos.Wait() // its functions return no errors
+	_ = s.typoRemovals.Wait() // its functions return no errors
 	s.showRepeated()
 }
 

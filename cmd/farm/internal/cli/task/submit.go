@@ -23,6 +23,10 @@ import (
 	"farm/tasks"
 )
 
+// "farm submit" goes from runSubmit, which reads the code, to submitLoaded, which builds or checks
+// it. From there, runStep takes work in several namespaces, runDetached only prints an ID, and
+// runTask follows a single task to its end.
+
 // submitOptions are the flags and arguments of "farm submit".
 type submitOptions struct {
 	work.TaskOptions
@@ -110,13 +114,13 @@ func (o *submitOptions) setDeadline(text string) (err error) {
 	return nil
 }
 
-// validate checks the options without a farm.
+// validate checks the options without a farm, and completes o.Task from them.
 func (o *submitOptions) validate() error {
 	t := &o.Task
 	var when []tasks.When
-	for w, set := range map[tasks.When]bool{tasks.AllSucceeded: o.afterAll, tasks.AnySucceeded: o.afterAny, tasks.AllFinished: o.afterFinished} {
-		if set {
-			when = append(when, w)
+	for condition, isSet := range map[tasks.When]bool{tasks.AllSucceeded: o.afterAll, tasks.AnySucceeded: o.afterAny, tasks.AllFinished: o.afterFinished} {
+		if isSet {
+			when = append(when, condition)
 		}
 	}
 	switch {
@@ -170,7 +174,8 @@ func (a *actions) submitLoaded(ctx context.Context, conn *connect.Connection, sr
 		return a.runStep(ctx, conn, src, *t, &o.stepOptions)
 	}
 	startsLater := t.Delay > 0 || !t.At.IsZero() || len(t.After) > 0 // then the namespace can change before the start
-	if (t.Namespace != "" || src.ImportsNamespaces()) && !startsLater && o.Kind() == kinds.Cell {
+	usesNamespaces := t.Namespace != "" || src.ImportsNamespaces()   // LoadTask has checked other cells
+	if usesNamespaces && !startsLater && o.Kind() == kinds.Cell {
 		// A cell whose ID has already run is skipped, so it need not compile any more.
 		if err := src.CheckIn(ctx, conn, t.Namespace); err != nil && !assist.IsSkipped(ctx, conn.Client, t.Namespace, t.ID) {
 			return work.TaskEnd(a.io, src, nil, err, "")
@@ -184,7 +189,7 @@ func (a *actions) submitLoaded(ctx context.Context, conn *connect.Connection, sr
 
 // runTask submits a task, follows it to its end and shows it. Ctrl-C cancels the task, even
 // if the farm has not yet confirmed the submission.
-func (a *actions) runTask(ctx context.Context, conn *connect.Connection, src work.Source, t tasks.Task, outDir string, json bool) error {
+func (a *actions) runTask(ctx context.Context, conn *connect.Connection, src work.Source, t tasks.Task, outDir string, asJSON bool) error {
 	if t.ID == "" {
 		t.ID = tasks.NewID()
 	}
@@ -194,38 +199,29 @@ func (a *actions) runTask(ctx context.Context, conn *connect.Connection, src wor
 		out = console.NewProgramOutput(a.io)
 	}
 	// Awaited marks the submission as one whose outcome the user will see.
-	h, err := a.submitTask(taskopts.Awaited(ctx), conn, t)
-	duplicate := err == nil && h.Duplicate // another task holds the unique key, and h names it
+	submitted, err := a.submitTask(taskopts.Awaited(ctx), conn, t)
+	duplicate := err == nil && submitted.Duplicate // another task holds the unique key, and submitted names it
 	if duplicate {
-		err = view.CheckKeyOwner(ctx, h, &t)
+		err = view.CheckKeyOwner(ctx, submitted, &t)
 	}
 	if err == nil {
-		a.reportDuplicate(h, t.Call)
-		stopExplaining := explainWaiting(ctx, a.io, conn, h.ID)
-		if json {
-			info, err = work.Follow(ctx, a.io, conn, h.ID, false)
+		a.reportDuplicate(submitted, t.Call)
+		stopExplaining := explainWaiting(ctx, a.io, conn, submitted.ID)
+		if asJSON {
+			info, err = work.Follow(ctx, a.io, conn, submitted.ID, false) // without the output, which the JSON has
 		} else {
-			info, err = out.Follow(taskopts.Awaited(ctx), conn.Client, h.ID)
+			info, err = out.Follow(taskopts.Awaited(ctx), conn.Client, submitted.ID)
 		}
 		stopExplaining()
 	}
 	if err != nil {
-		if duplicate { // the existing task belongs to somebody else, so it is not cancelled
-			return err
-		}
-		if work.CancelInterrupted(ctx, conn, t.ID) {
-			a.io.Message("cancelled task %s", t.ID)
-			if isNamedCell(&t) {
-				awaitCancellation(ctx, conn, t.ID)
-			}
-		} else if h != nil && ctx.Err() != nil {
-			taskopts.LeaveTask(ctx, t.ID, t.Call, conn.Detach)
-			a.io.Message("could not cancel task %s, so it may still run", t.ID)
+		if !duplicate { // an existing task with the unique key belongs to somebody else
+			a.cancelIfInterrupted(ctx, conn, &t, submitted)
 		}
 		return err
 	}
 	info.Duplicate = duplicate
-	if err := work.ShowOutcome(a.io, src, info, json, ""); err != nil {
+	if err := work.ShowOutcome(a.io, src, info, asJSON, ""); err != nil {
 		// An error that the user's method has returned is its answer, and no sign of a missing
 		// file.
 		isAnswer := info.Error != nil && info.Error.Kind == kinds.ReturnedError
@@ -242,6 +238,20 @@ func (a *actions) runTask(ctx context.Context, conn *connect.Connection, src wor
 	return cmp.Or(work.SaveFiles(ctx, a.io, conn, info, outDir), out.Err())
 }
 
+// cancelIfInterrupted cancels a task if ctx has ended, and tells the user the outcome. submitted is
+// nil if the farm has not confirmed the submission.
+func (a *actions) cancelIfInterrupted(ctx context.Context, conn *connect.Connection, t *tasks.Task, submitted *tasks.Submitted) {
+	if work.CancelInterrupted(ctx, conn, t.ID) {
+		a.io.Message("cancelled task %s", t.ID)
+		if isNamedCell(t) {
+			awaitCancellation(ctx, conn, t.ID)
+		}
+	} else if submitted != nil && ctx.Err() != nil {
+		taskopts.LeaveTask(ctx, t.ID, t.Call, conn.Detach) // nobody will see its outcome
+		a.io.Message("could not cancel task %s, so it may still run", t.ID)
+	}
+}
+
 // sendTask submits a task, without the checks of submitTask for an ID that has run before. It tells
 // the user if the submission waits for room in the queue.
 func (a *actions) sendTask(ctx context.Context, conn *connect.Connection, t tasks.Task) (*tasks.Submitted, error) {
@@ -256,35 +266,35 @@ func (a *actions) sendTask(ctx context.Context, conn *connect.Connection, t task
 
 // reportDuplicate reports that the farm created no task, because another one has the unique
 // key, or has the ID and has not succeeded. call is Task.Call of the submission.
-func (a *actions) reportDuplicate(h *tasks.Submitted, call string) {
-	hasFailed := h.Existing == tasks.Failed || h.Existing == tasks.Cancelled
+func (a *actions) reportDuplicate(submitted *tasks.Submitted, call string) {
+	hasFailed := submitted.Existing == tasks.Failed || submitted.Existing == tasks.Cancelled
 	switch {
-	case h.Duplicate:
-		a.io.Message("no new task, because task %s has the unique key", h.ID)
+	case submitted.Duplicate:
+		a.io.Message("no new task, because task %s has the unique key", submitted.ID)
 	case hasFailed && kinds.ReceiverOf(call) != "":
 		// The call of a method: a retry would contradict the answer that its first caller has got.
-		a.io.Message("no new task, because a %s task has this ID: a new call needs another ID, and repeats what that task has done outside farm", h.Existing)
+		a.io.Message("no new task, because a %s task has this ID: a new call needs another ID, and repeats what that task has done outside farm", submitted.Existing)
 	case hasFailed:
-		a.io.Message(`no new task, because a %s task has this ID: to run the work a second time, use another ID or "farm task retry %s"`, h.Existing, h.ID)
+		a.io.Message(`no new task, because a %s task has this ID: to run the work a second time, use another ID or "farm task retry %s"`, submitted.Existing, submitted.ID)
 	}
 }
 
 // runDetached submits a task and prints its ID.
 func (a *actions) runDetached(ctx context.Context, conn *connect.Connection, t tasks.Task, asJSON bool) error {
-	h, err := a.submitTask(ctx, conn, t)
+	submitted, err := a.submitTask(ctx, conn, t)
 	if err != nil {
 		return err
 	}
 	a.farm.WarnLocalFarmStops(conn)
-	return a.showSubmitted(h, t.Call, asJSON)
+	return a.showSubmitted(submitted, t.Call, asJSON)
 }
 
 // showSubmitted prints the ID of a task.
-func (a *actions) showSubmitted(h *tasks.Submitted, call string, asJSON bool) error {
-	a.reportDuplicate(h, call)
+func (a *actions) showSubmitted(submitted *tasks.Submitted, call string, asJSON bool) error {
+	a.reportDuplicate(submitted, call)
 	if asJSON {
-		return a.io.PrintJSON(view.IDJSON{ID: h.ID, Duplicate: h.Duplicate, Existing: string(h.Existing)})
+		return a.io.PrintJSON(view.IDJSON{ID: submitted.ID, Duplicate: submitted.Duplicate, Existing: string(submitted.Existing)})
 	}
-	fmt.Fprintln(a.io.Out, h.ID)
+	fmt.Fprintln(a.io.Out, submitted.ID)
 	return nil
 }

@@ -31,6 +31,7 @@ import (
 	"farm/tasks"
 )
 
+// actions has what all commands need. Its methods define and run the commands.
 type actions struct {
 	io   *console.Streams
 	farm *connect.Connector
@@ -45,12 +46,12 @@ func Commands(streams *console.Streams, farm *connect.Connector) []*cli.Command 
 func (a *actions) taskCommand() *cli.Command {
 	return &cli.Command{
 		Name: "task", Usage: "list, show, wait for, cancel, retry and remove tasks", UsageText: "farm task VERB [flags] [args]",
-		Subcommands: []*cli.Command{a.taskLsCommand(), a.taskShowCommand(), a.taskCancelCommand(), a.taskWaitCommand(), a.taskRetryCommand(), a.taskRemoveCommand()},
+		Subcommands: []*cli.Command{a.taskListCommand(), a.taskShowCommand(), a.taskCancelCommand(), a.taskWaitCommand(), a.taskRetryCommand(), a.taskRemoveCommand()},
 	}
 }
 
-func (a *actions) taskLsCommand() *cli.Command {
-	var f tasks.Filter
+func (a *actions) taskListCommand() *cli.Command {
+	var filter tasks.Filter
 	return &cli.Command{
 		Name: "list", Aliases: []string{"ls"}, Usage: "list tasks: unfinished ones, then finished ones, newest first", UsageText: "farm task list [flags]",
 		Description: "An ATTEMPT above 1 need not mean a failure: a task that moves to an idle worker before it starts also gets a new number. " +
@@ -59,24 +60,24 @@ func (a *actions) taskLsCommand() *cli.Command {
 			"If tasks call handlers, a terminal gets the column HANDLER. " +
 			"If facts speak against the retry of a task, the column CAUTIONS has their codes, which \"farm task show\" explains.\n\n" +
 			"Without a filter or --limit, the table on a terminal leaves out the succeeded tasks of jobs, such as batches and folds.",
-		Flags: cmdline.ClientFlags(append(filterFlags(&f),
+		Flags: cmdline.ClientFlags(append(filterFlags(&filter),
 			stateFlag("select only tasks in `STATE`: queued, running, succeeded, failed, cancelled, or retrying for unfinished ones with a failed attempt. "+
 				"Of the failed tasks in \"farm status\", unconfirmed selects the calls whose callers may know of the failure, and unheard the rest. "+
 				"Each task for which a client has waited counts as such a call",
-				&f.State, tasks.Queued, tasks.Running, tasks.Succeeded, tasks.Failed, tasks.Cancelled, tasks.Retrying, tasks.Unheard, tasks.Unconfirmed),
-			&cli.IntFlag{Name: "limit", Usage: "list at most `N` tasks", Value: 100, Destination: &f.Limit})...),
+				&filter.State, tasks.Queued, tasks.Running, tasks.Succeeded, tasks.Failed, tasks.Cancelled, tasks.Retrying, tasks.Unheard, tasks.Unconfirmed),
+			&cli.IntFlag{Name: "limit", Usage: "list at most `N` tasks", Value: 100, Destination: &filter.Limit})...),
 		Action: cmdline.Action(0, 0, func(c *cli.Context, _ []string) error {
-			if f.Limit < 1 {
+			if filter.Limit < 1 {
 				return usage.Errorf("task list: --limit must be positive")
 			}
 			return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
-				list, err := conn.List(ctx, f)
+				list, err := conn.List(ctx, filter)
 				if err != nil {
 					return err
 				}
-				hasSelection := isSelective(&f) || f.State != "" || c.IsSet("limit")
+				hasSelection := isSelective(&filter) || filter.State != "" || c.IsSet("limit")
 				if a.io.OutTerm && !hasSelection && !c.Bool("json") {
-					return a.showWithoutBatches(ctx, conn, list, f.Limit)
+					return a.showWithoutBatches(ctx, conn, list, filter.Limit)
 				}
 				return a.showTasks(list, c.Bool("json"))
 			})
@@ -85,30 +86,32 @@ func (a *actions) taskLsCommand() *cli.Command {
 }
 
 // taskDuration returns the duration of the last attempt, or "" if the task has not finished.
-func taskDuration(i *tasks.Info) string {
-	if i.Started.IsZero() || i.Finished.IsZero() {
+func taskDuration(info *tasks.Info) string {
+	if info.Started.IsZero() || info.Finished.IsZero() {
 		return ""
 	}
-	return i.Finished.Sub(i.Started).Round(10 * time.Microsecond).String()
+	return info.Finished.Sub(info.Started).Round(10 * time.Microsecond).String()
 }
 
-// resultText returns the beginning of a task's value or error for a table.
-func (a *actions) resultText(i *tasks.Info) string {
-	most := max(50, a.io.Width)
-	s := a.io.ValueText(i.Value, i.Shown)
-	if err := i.Err(); err != nil {
-		s = err.Error()
+// resultText returns the text for the column RESULT: the reason why a task waits, or the beginning
+// of its value or error.
+func (a *actions) resultText(info *tasks.Info) string {
+	const minRunes = 50
+	maxRunes := max(minRunes, a.io.Width)
+	text := a.io.ValueText(info.Value, info.Shown)
+	if err := info.Err(); err != nil {
+		text = err.Error()
 	}
-	if i.Waiting != "" {
-		return "waits for " + i.Waiting
+	if info.Waiting != "" {
+		return "waits for " + info.Waiting
 	}
-	if i.Alone {
+	if info.Alone {
 		return "runs alone after lost workers"
 	}
-	if r := []rune(s); len(r) > most {
-		return string(r[:most]) + "…"
+	if runes := []rune(text); len(runes) > maxRunes {
+		return string(runes[:maxRunes]) + "…"
 	}
-	return s
+	return text
 }
 
 func (a *actions) taskShowCommand() *cli.Command {
@@ -116,23 +119,23 @@ func (a *actions) taskShowCommand() *cli.Command {
 		Name: "show", Usage: "show a task", UsageText: "farm task show [flags] ID", Flags: cmdline.ClientFlags(),
 		Description: "The fields include the input of the task, and the cautions of a failed task. For the ID of a loop, which is a step with --rounds, show its state and its progress.",
 		Action: a.farm.Action(1, 1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
-			i, err := conn.Get(ctx, args[0])
+			info, err := conn.Get(ctx, args[0])
 			if err != nil {
 				// Without such a task, try the ID as a loop.
-				l, err := loopInstead(ctx, conn, args[0], err)
+				loop, err := fallBackToLoop(ctx, conn, args[0], err)
 				if err != nil {
 					return err
 				}
-				return a.showLoop(ctx, conn, l, c.Bool("json"))
+				return a.showLoop(ctx, conn, loop, c.Bool("json"))
 			}
 			var process view.ProcessJSON
-			var source string
-			if in, err := conn.TaskInput(ctx, i.ID); err == nil { // the rest is worth showing without it
+			var source string                                        // the code of a cell
+			if in, err := conn.TaskInput(ctx, info.ID); err == nil { // the rest is worth showing without it
 				process, source = view.Process(in), in.Source
 			}
-			object := view.Task(i)
+			object := view.Task(info)
 			object.ProcessJSON = process
-			return a.io.PrintObject(c.Bool("json"), object, func() { a.showTask(i, process, source) })
+			return a.io.PrintObject(c.Bool("json"), object, func() { a.showTask(info, process, source) })
 		}),
 	}
 }
@@ -140,101 +143,105 @@ func (a *actions) taskShowCommand() *cli.Command {
 // maxShownCode is the number of columns of a cell that "farm task show" prints.
 const maxShownCode = 500
 
+// fieldNameWidth is the number of columns for the name of a field in "farm task show".
+const fieldNameWidth = 10
+
 // showTask prints the fields of a task. source is the code of a cell, or empty.
-func (a *actions) showTask(i *tasks.Info, process view.ProcessJSON, source string) {
-	line := func(name string, v any) {
-		if s := fmt.Sprint(v); s != "" && (s != "0" || name == "input") {
-			a.io.PrintField(10, name, s)
+func (a *actions) showTask(info *tasks.Info, process view.ProcessJSON, source string) {
+	// line leaves out an empty or zero field. Only an input of 0 is worth showing.
+	line := func(name string, value any) {
+		if text := fmt.Sprint(value); text != "" && (text != "0" || name == "input") {
+			a.io.PrintField(fieldNameWidth, name, text)
 		}
 	}
-	line("id", i.ID)
-	line("state", i.State)
-	line("namespace", i.Namespace)
-	line("job", i.Job)
-	line("parent", i.Parent)
-	line("timer", i.Timer)
-	line("replies to", i.RepliesTo)
-	line("reply", i.Reply)
-	for _, id := range slices.Sorted(maps.Keys(i.DuplicateSubtasks)) {
-		line("duplicate", fmt.Sprintf("no subtask %s, because task %s had the unique key", id, i.DuplicateSubtasks[id]))
+	line("id", info.ID)
+	line("state", info.State)
+	line("namespace", info.Namespace)
+	line("job", info.Job)
+	line("parent", info.Parent)
+	line("timer", info.Timer)
+	line("replies to", info.RepliesTo)
+	line("reply", info.Reply)
+	for _, id := range slices.Sorted(maps.Keys(info.DuplicateSubtasks)) {
+		line("duplicate", fmt.Sprintf("no subtask %s, because task %s had the unique key", id, info.DuplicateSubtasks[id]))
 	}
-	line("imports", strings.Join(i.Imports, ", "))
-	if i.RerunBy != "" {
-		line("rerun", "because of namespace "+i.RerunBy)
+	line("imports", strings.Join(info.Imports, ", "))
+	if info.RerunBy != "" {
+		line("rerun", "because of namespace "+info.RerunBy)
 	}
-	line("source", i.Source)
-	line("by", i.By)
-	line("attempt", i.Attempt)
-	line("worker", i.Worker)
-	line("kind", i.Kind)
-	line("handler", i.Handler)
+	line("source", info.Source)
+	line("by", info.By)
+	line("attempt", info.Attempt)
+	line("worker", info.Worker)
+	line("kind", info.Kind)
+	line("handler", info.Handler)
 	line("code", present.Truncate(present.Visible(strings.Join(strings.Fields(source), " ")), maxShownCode))
 	process.Lines(func(name, text string) { line(name, text) })
-	line("version", i.DeploymentVersion)
-	line("uses", strings.Join(i.Grants, ", "))
-	if i.Progress != nil {
-		line("progress", console.ProgressText(i.Progress))
+	line("version", info.DeploymentVersion)
+	line("uses", strings.Join(info.Grants, ", "))
+	if info.Progress != nil {
+		line("progress", console.ProgressText(info.Progress))
 	}
-	if i.CheckpointBytes > 0 {
-		line("checkpoint", fmt.Sprintf("%d bytes, saved %v ago", i.CheckpointBytes, max(time.Since(i.CheckpointSaved), 0).Round(time.Second)))
+	if info.CheckpointBytes > 0 {
+		line("checkpoint", fmt.Sprintf("%d bytes, saved %v ago", info.CheckpointBytes, max(time.Since(info.CheckpointSaved), 0).Round(time.Second)))
 	}
-	if i.Waiting != "" {
-		a.io.PrintField(0, "waiting for:", i.Waiting)
+	if info.Waiting != "" {
+		a.io.PrintField(0, "waiting for:", info.Waiting)
 	}
-	if i.Alone {
+	if info.Alone {
 		a.io.PrintField(0, "runs alone", "workers were lost with it, so its worker gets no other tasks; with a higher --fail-after-losses this begins later")
 	}
-	for _, l := range taskopts.Of(i.Options).Lines() {
+	for _, l := range taskopts.Of(info.Options).Lines() {
 		line(l.Name, l.Text)
 	}
-	line("submitted", view.Time(i.Submitted))
-	line("not before", view.Time(i.NotBefore))
-	line("started", view.Time(i.Started))
-	line("finished", view.Time(i.Finished))
-	line("took", taskDuration(i))
-	line("used", view.UsageText(i.Usage.CPU.Seconds(), i.Usage.PeakMemory))
-	for _, e := range view.EarlierUsage(i) {
+	line("submitted", view.Time(info.Submitted))
+	line("not before", view.Time(info.NotBefore))
+	line("started", view.Time(info.Started))
+	line("finished", view.Time(info.Finished))
+	line("took", taskDuration(info))
+	line("used", view.UsageText(info.Usage.CPU.Seconds(), info.Usage.PeakMemory))
+	for _, e := range view.EarlierUsage(info) {
 		line("earlier", fmt.Sprintf("attempt %d: %s", e.Number, view.UsageText(e.Usage.CPU.Seconds(), e.Usage.PeakMemory)))
 	}
-	for _, step := range i.Slow {
+	for _, step := range info.Slow {
 		line("slow", present.Visible(step.Text))
 	}
-	line("reused from", i.ReusedFrom)
-	line("receipt", view.ReceiptText(i))
-	line("created", view.SizeText(i.CreatedBytes))
-	line("discarded", present.Visible(i.Discarded))
-	line("notice", present.Visible(i.Notice))
-	if i.Kind == string(kinds.Command) && i.Value != nil {
-		if out, err := tasks.CommandOutput(i.Value); err == nil {
-			line("output", fmt.Sprintf("%d bytes; \"farm task wait %s\" prints them", len(out), i.ID))
+	line("reused from", info.ReusedFrom)
+	line("receipt", view.ReceiptText(info))
+	line("created", view.SizeText(info.CreatedBytes))
+	line("discarded", present.Visible(info.Discarded))
+	line("notice", present.Visible(info.Notice))
+	if info.Kind == string(kinds.Command) && info.Value != nil {
+		if out, err := tasks.CommandOutput(info.Value); err == nil {
+			line("output", fmt.Sprintf("%d bytes; \"farm task wait %s\" prints them", len(out), info.ID))
 		}
 	} else {
-		line("type", i.Type)
-		line("value", a.io.ValueText(i.Value, i.Shown))
+		line("type", info.Type)
+		line("value", a.io.ValueText(info.Value, info.Shown))
 	}
-	for _, r := range i.Results {
+	for _, r := range info.Results {
 		line("result", string(r))
 	}
-	if err := i.Err(); err != nil && !i.ResultGone {
+	if err := info.Err(); err != nil && !info.ResultGone {
 		line("error", err)
 	}
-	for _, c := range i.Causes {
+	for _, c := range info.Causes {
 		line("cause", c)
 	}
-	for _, code := range i.Cautions {
-		line("caution", code+": "+caution.Text(code, caution.Details{Refusal: i.RetryRefusal, KeySince: i.KeySince}))
+	for _, code := range info.Cautions {
+		line("caution", code+": "+caution.Text(code, caution.Details{Refusal: info.RetryRefusal, KeySince: info.KeySince}))
 	}
-	if i.Stdout != "" {
-		console.Prefixed(a.io.Out, "stdout     ", present.Visible(i.Stdout))
+	if info.Stdout != "" {
+		console.Prefixed(a.io.Out, "stdout     ", present.Visible(info.Stdout))
 	}
-	if i.StdoutEnd != "" {
-		console.Prefixed(a.io.Out, "stdout end ", present.Visible(i.StdoutEnd))
+	if info.StdoutEnd != "" {
+		console.Prefixed(a.io.Out, "stdout end ", present.Visible(info.StdoutEnd))
 	}
-	if i.Stderr != "" {
-		console.Prefixed(a.io.Out, "stderr     ", present.Visible(i.Stderr))
+	if info.Stderr != "" {
+		console.Prefixed(a.io.Out, "stderr     ", present.Visible(info.Stderr))
 	}
-	if i.StderrEnd != "" {
-		console.Prefixed(a.io.Out, "stderr end ", present.Visible(i.StderrEnd))
+	if info.StderrEnd != "" {
+		console.Prefixed(a.io.Out, "stderr end ", present.Visible(info.StderrEnd))
 	}
 }
 
@@ -249,6 +256,7 @@ func (a *actions) taskWaitCommand() *cli.Command {
 		Flags: cmdline.ClientFlags(work.OutDirFlag(&outDir), work.OverwriteFlag(),
 			cmdline.DurationFlag("timeout", "wait at most `TIME`, and then end with exit code 3", &timeout)),
 		Action: cmdline.Action(1, 1, func(c *cli.Context, args []string) error {
+			id := args[0]
 			if timeout < 0 {
 				return usage.Errorf("task wait: --timeout cannot be negative")
 			}
@@ -261,45 +269,46 @@ func (a *actions) taskWaitCommand() *cli.Command {
 					ctx, cancel = context.WithTimeout(ctx, timeout)
 					defer cancel()
 				}
-				if err := a.farm.ContinueJobOf(ctx, conn, args[0]); err != nil {
+				if err := a.farm.ContinueJobOf(ctx, conn, id); err != nil {
 					return err
 				}
-				i, err := conn.Wait(ctx, args[0])
+				info, err := conn.Wait(ctx, id)
 				var failure *tasks.TaskError
 				if err != nil && !errors.As(err, &failure) {
-					l, err := loopInstead(ctx, conn, args[0], err)
+					// The wait itself has failed. Without such a task, try the ID as a loop.
+					loop, err := fallBackToLoop(ctx, conn, id, err)
 					if err == nil {
-						return a.waitForLoop(ctx, conn, l, outDir, c.Bool("json"))
+						return a.waitForLoop(ctx, conn, loop, outDir, c.Bool("json"))
 					}
-					work.ReportWorkContinues(ctx, a.io, "task "+args[0], "farm task wait "+args[0])
+					work.ReportWorkContinues(ctx, a.io, "task "+id, "farm task wait "+id)
 					return err
 				}
-				return a.showEnd(ctx, conn, i, outDir, c.Bool("json"))
+				return a.showFinished(ctx, conn, info, outDir, c.Bool("json"))
 			})
 		}),
 	}
 }
 
-// showEnd shows the outcome of a finished task, and writes its files. The outcome of the function
-// main is its output.
-func (a *actions) showEnd(ctx context.Context, conn *connect.Connection, i *tasks.Info, outDir string, asJSON bool) error {
+// showFinished shows the outcome of a finished task, and writes its files. If the task has run the
+// function main of a program, its outcome is its output.
+func (a *actions) showFinished(ctx context.Context, conn *connect.Connection, info *tasks.Info, outDir string, asJSON bool) error {
 	out := console.NewProgramOutput(a.io)
-	if i.Kind == string(kinds.Program) && !asJSON {
-		in, err := conn.TaskInput(ctx, i.ID)
+	if info.Kind == string(kinds.Program) && !asJSON {
+		in, err := conn.TaskInput(ctx, info.ID)
 		if err != nil {
 			return err
 		}
-		if in.Call == "" && i.Job == "" { // the task has run the function main
-			out.Finish(i)
+		if in.Call == "" && info.Job == "" { // the task has run the function main
+			out.Finish(info)
 		} else {
-			out.ShowWarnings(i)
+			out.ShowWarnings(info)
 		}
 	}
-	if err := work.ShowOutcome(a.io, work.Source{Name: "cell"}, i, asJSON, ""); err != nil {
-		work.SaveFailedFiles(ctx, a.io, conn, i, outDir)
+	if err := work.ShowOutcome(a.io, work.Source{Name: "cell"}, info, asJSON, ""); err != nil {
+		work.SaveFailedFiles(ctx, a.io, conn, info, outDir)
 		return err
 	}
-	if err := work.SaveFiles(ctx, a.io, conn, i, outDir); err != nil || outDir != "" {
+	if err := work.SaveFiles(ctx, a.io, conn, info, outDir); err != nil || outDir != "" {
 		return err
 	}
 	return out.Err()

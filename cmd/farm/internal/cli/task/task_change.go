@@ -20,23 +20,29 @@ import (
 	"farm/tasks"
 )
 
+// "farm task retry", "farm task cancel" and "farm task remove" have the same shape. Each is a
+// bulkVerb, from which bulkCommand builds the command.
+
 // bulkVerb describes a verb that changes tasks. The user selects them by their IDs or with
 // filter flags.
 type bulkVerb struct {
 	name, usage, description string
-	participle               string // past participle for messages, such as "retried"
-	states                   []tasks.State
-	defaultStates            string // the states that a filter selects without --state, as text
-	changeSelected           func(*connect.Connection, context.Context, tasks.Filter) iter.Seq2[string, error]
-	changeOne                func(*connect.Connection, context.Context, string) (*tasks.Info, error)
-	changeLoop               loopChange
-	flags                    []cli.Flag                     // besides those that select tasks
-	filterFlags              func(*tasks.Filter) []cli.Flag // select tasks only for this verb; can be nil
-	inOrder                  bool                           // the change of a task can depend on the change of an earlier one
+	participle               string        // past participle for messages, such as "retried"
+	states                   []tasks.State // the values of --state
+	defaultStates            string        // the states that a filter selects without --state, as text
+
+	// changeSelected yields the ID and the error of each task. changeOne can return a nil Info.
+	changeSelected func(*connect.Connection, context.Context, tasks.Filter) iter.Seq2[string, error]
+	changeOne      func(*connect.Connection, context.Context, string) (*tasks.Info, error)
+	changeLoop     loopChange
+
+	flags       []cli.Flag                     // besides those that select tasks
+	filterFlags func(*tasks.Filter) []cli.Flag // select tasks only for this verb; can be nil
+	inOrder     bool                           // the change of a task can depend on the change of an earlier one
 }
 
 func (a *actions) taskRetryCommand() *cli.Command {
-	return a.bulkCommand(bulkVerb{name: "retry", usage: "run failed or cancelled tasks again", participle: "retried", states: parkedStates, defaultStates: "failed",
+	return a.bulkCommand(bulkVerb{name: "retry", usage: "run failed or cancelled tasks again", participle: "retried", states: unsuccessfulStates, defaultStates: "failed",
 		description: "A retried task keeps its ID and is the last one in its queue. If it depends on a failed task, retry that one first. " +
 			"If you give the ID of a task that waits for its next attempt, the command ends that backoff, so that the task runs now. " +
 			"It also ends the wait for a change of a namespace. " +
@@ -76,14 +82,15 @@ func (a *actions) retrySelected(conn *connect.Connection, ctx context.Context, f
 //
 //nolint:revive // bulkVerb.changeOne has the signature of a method expression, with the receiver first
 func (a *actions) retryTask(conn *connect.Connection, ctx context.Context, id string) (*tasks.Info, error) {
-	i, err := conn.Retry(ctx, id)
-	switch sleeps := err == nil && i.State == tasks.Queued && i.Attempt == 0 && i.NotBefore.After(time.Now()); {
-	case sleeps && source.Named(i.Source).KeepsStart():
-		a.io.Message("task %s is the timer of an object, so it keeps its start time %s", id, view.Time(i.NotBefore))
-	case sleeps:
+	info, err := conn.Retry(ctx, id)
+	waitsForStart := err == nil && info.State == tasks.Queued && info.Attempt == 0 && info.NotBefore.After(time.Now())
+	switch {
+	case waitsForStart && source.Named(info.Source).KeepsStart():
+		a.io.Message("task %s is the timer of an object, so it keeps its start time %s", id, view.Time(info.NotBefore))
+	case waitsForStart:
 		a.io.Message("task %s has not run yet, so it keeps its start time: to run it now, cancel it and then retry it", id)
 	}
-	return i, err
+	return info, err
 }
 
 func (a *actions) taskCancelCommand() *cli.Command {
@@ -94,9 +101,9 @@ func (a *actions) taskCancelCommand() *cli.Command {
 		changeSelected: (*connect.Connection).CancelAll, changeLoop: stopLoop, changeOne: (*connect.Connection).Cancel})
 }
 
-// parkedStates are the values of --state for tasks that can be retried and removed. Unheard selects
-// the failed tasks for which no caller has waited, such as messages and timers.
-var parkedStates = []tasks.State{tasks.Failed, tasks.Cancelled, tasks.Unheard}
+// unsuccessfulStates are the values of --state for tasks that can be retried and removed. Unheard
+// selects the failed tasks for which no caller has waited, such as messages and timers.
+var unsuccessfulStates = []tasks.State{tasks.Failed, tasks.Cancelled, tasks.Unheard}
 
 // stateUsage returns the help of --state.
 func (b bulkVerb) stateUsage() string {
@@ -110,93 +117,101 @@ func (b bulkVerb) stateUsage() string {
 		}
 	}
 	last := len(states) - 1
-	usage := "select only tasks in `STATE`: " + strings.Join(states[:last], ", ") + " or " + states[last]
+	help := "select only tasks in `STATE`: " + strings.Join(states[:last], ", ") + " or " + states[last]
 	if len(subsets) > 0 {
-		usage += ". For a part of the failed tasks, use " + strings.Join(subsets, " or ")
+		help += ". For a part of the failed tasks, use " + strings.Join(subsets, " or ")
 	}
-	return fmt.Sprintf("%s (default: %s)", usage, b.defaultStates)
+	return fmt.Sprintf("%s (default: %s)", help, b.defaultStates)
 }
 
-func (a *actions) bulkCommand(b bulkVerb) *cli.Command {
-	var f tasks.Filter
-	var every bool
-	verb := "task " + b.name
-	flags := append(filterFlags(&f),
-		&cli.BoolFlag{Name: "all", Usage: "select all tasks of the farm in --state", Destination: &every},
-		stateFlag(b.stateUsage(), &f.State, b.states...))
-	flags = append(flags, b.flags...)
-	if b.filterFlags != nil {
-		flags = append(flags, b.filterFlags(&f)...)
+// bulkCommand returns the command of a verb. It changes either the tasks and loops with the given
+// IDs, or the tasks that its flags select.
+func (a *actions) bulkCommand(bulk bulkVerb) *cli.Command {
+	var filter tasks.Filter
+	var selectsAll bool
+	verb := "task " + bulk.name
+	flags := append(filterFlags(&filter),
+		&cli.BoolFlag{Name: "all", Usage: "select all tasks of the farm in --state", Destination: &selectsAll},
+		stateFlag(bulk.stateUsage(), &filter.State, bulk.states...))
+	flags = append(flags, bulk.flags...)
+	if bulk.filterFlags != nil {
+		flags = append(flags, bulk.filterFlags(&filter)...)
 	}
 	return &cli.Command{
-		Name: b.name, Usage: b.usage, UsageText: fmt.Sprintf("farm task %s [flags] ID... | --queue QUEUE | --all", b.name), Flags: cmdline.ClientFlags(flags...),
-		Description: b.description + "\n\n" +
+		Name: bulk.name, Usage: bulk.usage, UsageText: fmt.Sprintf("farm task %s [flags] ID... | --queue QUEUE | --all", bulk.name), Flags: cmdline.ClientFlags(flags...),
+		Description: bulk.description + "\n\n" +
 			"Instead of IDs, you can give flags such as --queue, --job, --cause or --since to select tasks, or --all. " +
-			"The command then changes each selected task whose state is " + b.defaultStates + ". It does not ask for confirmation. It prints " +
+			"The command then changes each selected task whose state is " + bulk.defaultStates + ". It does not ask for confirmation. It prints " +
 			"the IDs and the number of the changed tasks, and the reason for each task that it cannot change.",
 		Action: cmdline.Action(0, -1, func(c *cli.Context, args []string) error {
-			many := every || isSelective(&f)
+			byFilter := selectsAll || isSelective(&filter)
 			switch {
-			case many == (len(args) > 0): // both IDs and a filter, or neither
+			case byFilter == (len(args) > 0): // both IDs and a filter, or neither
 				return usage.Errorf("%s: give either IDs, or flags that select tasks: --all, --queue, --ns, --job, --cause and others", verb)
-			case !many && f.State != "":
+			case !byFilter && filter.State != "":
 				return usage.Errorf("%s: --state needs --all or another flag that selects tasks", verb)
-			case !many && len(f.Accept) > 0:
+			case !byFilter && len(filter.Accept) > 0:
 				return usage.Errorf("%s: --accept needs --all or another flag that selects tasks; an ID accepts all cautions of its task", verb)
-			case !many && f.WithoutCautions:
+			case !byFilter && filter.WithoutCautions:
 				return usage.Errorf("%s: --without-cautions needs --all or another flag that selects tasks", verb)
 			}
 			return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
 				ctx = a.io.WithWarnings(ctx)
-				if many {
-					return a.runBulk(&b, b.changeSelected(conn, ctx, f), &f, c.Bool("json"))
+				if byFilter {
+					return a.showBulkResults(&bulk, bulk.changeSelected(conn, ctx, filter), &filter, c.Bool("json"))
 				}
-				each := cmdline.ForEach
-				if b.inOrder {
-					each = cmdline.ForEachInOrder
+				forEach := cmdline.ForEach
+				if bulk.inOrder {
+					forEach = cmdline.ForEachInOrder
 				}
-				return each(ctx, a.io, args, func(ctx context.Context, id string) (func() error, error) {
-					i, taskErr := b.changeOne(conn, ctx, id)
-					// Without such a task, try the ID as a loop. Otherwise err is taskErr.
-					l, err := loopInstead(ctx, conn, id, taskErr)
-					if l != nil {
-						return a.changeLoop(ctx, conn, b.changeLoop, l, c.Bool("json"))
-					}
-					if err != nil || i == nil || !c.Bool("json") {
-						return nil, err
-					}
-					return func() error { return a.io.PrintJSON(view.Task(i)) }, nil
+				return forEach(ctx, a.io, args, func(ctx context.Context, id string) (func() error, error) {
+					return a.changeByID(ctx, conn, &bulk, id, c.Bool("json"))
 				})
 			})
 		}),
 	}
 }
 
-// runBulk prints the ID of each changed task, the reason for each refused one, and then
+// changeByID applies a verb to the task or loop with an ID. show prints the outcome, and can be
+// nil.
+func (a *actions) changeByID(ctx context.Context, conn *connect.Connection, bulk *bulkVerb, id string, asJSON bool) (show func() error, err error) {
+	info, taskErr := bulk.changeOne(conn, ctx, id)
+	// Without such a task, try the ID as a loop. Otherwise err is taskErr.
+	loop, err := fallBackToLoop(ctx, conn, id, taskErr)
+	if loop != nil {
+		return a.changeLoop(ctx, conn, bulk.changeLoop, loop, asJSON)
+	}
+	if err != nil || info == nil || !asJSON {
+		return nil, err
+	}
+	return func() error { return a.io.PrintJSON(view.Task(info)) }, nil
+}
+
+// showBulkResults prints the ID of each changed task, the reason for each refused one, and then
 // both numbers.
-func (a *actions) runBulk(b *bulkVerb, done iter.Seq2[string, error], f *tasks.Filter, asJSON bool) error {
-	var refused error
-	n, bad := 0, 0
-	tell := func() {
-		text := fmt.Sprintf("%s %d %s", b.participle, n, present.Noun(n, "task"))
-		if bad > 0 {
-			text += fmt.Sprintf(", %d refused", bad)
+func (a *actions) showBulkResults(bulk *bulkVerb, results iter.Seq2[string, error], f *tasks.Filter, asJSON bool) error {
+	var lastRefusal error
+	changed, refused := 0, 0
+	showTotals := func() {
+		text := fmt.Sprintf("%s %d %s", bulk.participle, changed, present.Noun(changed, "task"))
+		if refused > 0 {
+			text += fmt.Sprintf(", %d refused", refused)
 		}
 		a.io.Message("%s%s", text, filterText(f))
 	}
-	for id, err := range done {
+	for id, err := range results {
 		switch {
 		// An empty ID means that the whole selection has failed.
 		case id == "":
-			tell()
+			showTotals()
 			return err
 		case err != nil:
-			bad++
+			refused++
 			a.io.Message("%v", err)
-			refused = fmt.Errorf("%w (%w)", cmdline.ErrSilent, err)
+			lastRefusal = fmt.Errorf("%w (%w)", cmdline.ErrSilent, err)
 			continue
 		}
-		n++
+		changed++
 		if asJSON {
 			if err := a.io.PrintJSON(view.IDJSON{ID: id}); err != nil {
 				return err
@@ -205,6 +220,6 @@ func (a *actions) runBulk(b *bulkVerb, done iter.Seq2[string, error], f *tasks.F
 		}
 		fmt.Fprintln(a.io.Out, id)
 	}
-	tell()
-	return errors.Join(refused)
+	showTotals()
+	return errors.Join(lastRefusal)
 }

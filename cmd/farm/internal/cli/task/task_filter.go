@@ -91,10 +91,15 @@ func isSelective(f *tasks.Filter) bool { return filterText(f) != "" }
 // filterText describes a filter in words that follow "tasks".
 func filterText(f *tasks.Filter) string {
 	var b strings.Builder
-	for _, x := range [][2]string{{" in namespace ", f.Namespace}, {" of job ", f.Job}, {" submitted by ", f.Parent}, {" of token ", f.By}, {" in queue ", f.Queue}, {" with key ", f.Key}, {" of handler ", f.Handler},
-		{" of method ", f.Method}, {" with source ", f.Source}, {" on worker ", f.Worker}, {" with cause ", f.Cause}, {" with error text ", f.ErrorText}, {" waiting for ", f.Waiting}} {
-		if x[1] != "" {
-			b.WriteString(x[0] + x[1])
+	conditions := []struct{ words, value string }{
+		{" in namespace ", f.Namespace}, {" of job ", f.Job}, {" submitted by ", f.Parent}, {" of token ", f.By},
+		{" in queue ", f.Queue}, {" with key ", f.Key}, {" of handler ", f.Handler}, {" of method ", f.Method},
+		{" with source ", f.Source}, {" on worker ", f.Worker}, {" with cause ", f.Cause},
+		{" with error text ", f.ErrorText}, {" waiting for ", f.Waiting},
+	}
+	for _, c := range conditions {
+		if c.value != "" {
+			b.WriteString(c.words + c.value)
 		}
 	}
 	if len(f.Labels) > 0 {

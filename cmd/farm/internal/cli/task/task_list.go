@@ -14,34 +14,35 @@ import (
 	"farm/tasks"
 )
 
-// Limits of the search for the tasks that have ended before a large job.
+// Limits of the search in olderTasks.
 const (
 	searchedPages = 10
 	tasksPerPage  = 1000
 )
 
-// showTasks prints a list as a table, or as JSON.
+// showTasks prints a list as a table, or as JSON. The table has some columns only if a task needs
+// them. Each row inserts these columns in the same order as the head, so their indexes agree.
 func (a *actions) showTasks(list []*tasks.Info, asJSON bool) error {
 	head := []string{"ID", "STATE", "NAMESPACE", "QUEUE", "ATTEMPT", "WORKER", "SUBMITTED", "TOOK", "RESULT"}
 	methodColumn := len(head) // in a pipe, new columns come last, because scripts count them
 	if a.io.OutTerm {
 		methodColumn = slices.Index(head, "QUEUE")
 	}
-	showsMethods := slices.ContainsFunc(list, func(i *tasks.Info) bool { return i.Method != "" })
+	showsMethods := slices.ContainsFunc(list, func(info *tasks.Info) bool { return info.Method != "" })
 	if showsMethods {
 		head = slices.Insert(head, methodColumn, "METHOD")
 	}
 	handlerColumn := slices.Index(head, "QUEUE")
-	showsHandlers := a.io.OutTerm && slices.ContainsFunc(list, func(i *tasks.Info) bool { return i.Handler != "" })
+	showsHandlers := a.io.OutTerm && slices.ContainsFunc(list, func(info *tasks.Info) bool { return info.Handler != "" })
 	if showsHandlers {
 		head = slices.Insert(head, handlerColumn, "HANDLER")
 	}
 	sourceColumn := slices.Index(head, "NAMESPACE")
-	showsSources := a.io.OutTerm && slices.ContainsFunc(list, func(i *tasks.Info) bool { return i.Source != "" })
+	showsSources := a.io.OutTerm && slices.ContainsFunc(list, func(info *tasks.Info) bool { return info.Source != "" })
 	if showsSources {
 		head = slices.Insert(head, sourceColumn, "SOURCE")
 	}
-	showsCautions := slices.ContainsFunc(list, func(i *tasks.Info) bool { return len(i.Cautions) > 0 })
+	showsCautions := slices.ContainsFunc(list, func(info *tasks.Info) bool { return len(info.Cautions) > 0 })
 	cautionColumn := len(head)
 	if a.io.OutTerm {
 		cautionColumn = slices.Index(head, "STATE") + 1
@@ -49,31 +50,31 @@ func (a *actions) showTasks(list []*tasks.Info, asJSON bool) error {
 	if showsCautions {
 		head = slices.Insert(head, cautionColumn, "CAUTIONS")
 	}
-	t := a.io.Table(head...).KeepReadable("RESULT", "WORKER", "ATTEMPT", "QUEUE", "TOOK", "SOURCE", "NAMESPACE", "SUBMITTED")
-	for _, i := range list {
+	table := a.io.Table(head...).KeepReadable("RESULT", "WORKER", "ATTEMPT", "QUEUE", "TOOK", "SOURCE", "NAMESPACE", "SUBMITTED")
+	for _, info := range list {
 		if asJSON {
-			if err := a.io.PrintJSON(view.Task(i)); err != nil {
+			if err := a.io.PrintJSON(view.Task(info)); err != nil {
 				return err
 			}
 			continue
 		}
-		row := []any{i.ID, i.State, i.Namespace, i.Queue, i.Attempt, i.Worker, a.io.TimeText(i.Submitted), taskDuration(i), a.resultText(i)}
+		row := []any{info.ID, info.State, info.Namespace, info.Queue, info.Attempt, info.Worker, a.io.TimeText(info.Submitted), taskDuration(info), a.resultText(info)}
 		if showsMethods {
-			row = slices.Insert(row, methodColumn, any(view.MethodText(i)))
+			row = slices.Insert(row, methodColumn, any(view.MethodText(info)))
 		}
 		if showsHandlers {
-			row = slices.Insert(row, handlerColumn, any(i.Handler))
+			row = slices.Insert(row, handlerColumn, any(info.Handler))
 		}
 		if showsSources {
-			row = slices.Insert(row, sourceColumn, any(i.Source))
+			row = slices.Insert(row, sourceColumn, any(info.Source))
 		}
 		if showsCautions {
-			row = slices.Insert(row, cautionColumn, any(strings.Join(i.Cautions, ",")))
+			row = slices.Insert(row, cautionColumn, any(strings.Join(info.Cautions, ",")))
 		}
-		t.Row(row...)
+		table.Row(row...)
 	}
 	if !asJSON && (len(list) > 0 || !a.io.OutTerm) {
-		t.Print()
+		table.Print()
 	}
 	if !asJSON && showsCautions {
 		a.explainCautions(list)
@@ -84,23 +85,24 @@ func (a *actions) showTasks(list []*tasks.Info, asJSON bool) error {
 // explainCautions prints the meaning of each caution code in a table.
 func (a *actions) explainCautions(list []*tasks.Info) {
 	var listed caution.Tally
-	for _, i := range list {
-		listed.Add(i.Cautions)
+	for _, info := range list {
+		listed.Add(info.Cautions)
 	}
 	a.io.Message("listed %v", &listed)
 }
 
-func succeededInJob(i *tasks.Info) bool { return i.Job != "" && i.State == tasks.Succeeded }
+func succeededInJob(info *tasks.Info) bool { return info.Job != "" && info.State == tasks.Succeeded }
 
 // showWithoutBatches prints an unfiltered list without the succeeded tasks of jobs. One job can
 // fill the whole list with such tasks, so it fetches older tasks in their place.
 func (a *actions) showWithoutBatches(ctx context.Context, conn *connect.Connection, list []*tasks.Info, limit int) error {
 	rows := slices.DeleteFunc(slices.Clone(list), succeededInJob)
+	const asJSON = false
 	if len(rows) == len(list) {
-		return a.showTasks(list, false)
+		return a.showTasks(list, asJSON)
 	}
 	examined := len(list)
-	if len(list) == limit {
+	if len(list) == limit { // the farm can have older tasks
 		older, n, err := olderTasks(ctx, conn, list, limit-len(rows))
 		if err != nil {
 			return err
@@ -108,7 +110,7 @@ func (a *actions) showWithoutBatches(ctx context.Context, conn *connect.Connecti
 		rows = append(rows, older...)
 		examined += n
 	}
-	if err := a.showTasks(rows, false); err != nil {
+	if err := a.showTasks(rows, asJSON); err != nil {
 		return err
 	}
 	a.io.Message(`left out the succeeded tasks of jobs (%d of the newest %d %s): see "farm job list", or add --job or --limit`,
@@ -116,29 +118,30 @@ func (a *actions) showWithoutBatches(ctx context.Context, conn *connect.Connecti
 	return nil
 }
 
-// olderTasks continues a list that ends with a finished task, and skips the succeeded tasks of
-// jobs. It uses a search, which does not download the results of the skipped tasks.
+// olderTasks returns up to wanted tasks that follow a list, whose last task has finished. It skips
+// the succeeded tasks of jobs, which examined includes. It uses a search, which does not download
+// the results of the skipped tasks.
 func olderTasks(ctx context.Context, conn *connect.Connection, list []*tasks.Info, wanted int) (found []*tasks.Info, examined int, err error) {
 	listed := map[string]bool{}
-	for _, i := range list {
-		listed[i.ID] = true
+	for _, info := range list {
+		listed[info.ID] = true
 	}
 	// Until is exclusive, and several tasks can end at the same time.
-	f := tasks.Filter{Until: list[len(list)-1].Finished.Add(time.Nanosecond), Limit: tasksPerPage}
+	filter := tasks.Filter{Until: list[len(list)-1].Finished.Add(time.Nanosecond), Limit: tasksPerPage}
 	page := &tasks.TaskPage{}
 	for range searchedPages {
-		if page, err = conn.Search(ctx, f, page.Next); err != nil {
+		if page, err = conn.Search(ctx, filter, page.Next); err != nil {
 			return nil, 0, err
 		}
-		for _, i := range page.Tasks {
-			if listed[i.ID] {
+		for _, info := range page.Tasks {
+			if listed[info.ID] {
 				continue
 			}
-			if succeededInJob(i) {
+			if succeededInJob(info) {
 				examined++
 				continue
 			}
-			whole, err := conn.Get(ctx, i.ID)
+			whole, err := conn.Get(ctx, info.ID)
 			if errors.Is(err, tasks.ErrNotFound) { // its retention has just ended
 				continue
 			}

@@ -17,22 +17,23 @@ import (
 // The verbs of "farm task" also take the ID of a loop. A task can reuse the ID of a finished loop,
 // and the ID then means the task.
 
-// loopInstead returns the loop with an ID, if the request for a task has failed because there is no
-// such task. Otherwise it returns the error of that request.
-func loopInstead(ctx context.Context, conn *connect.Connection, id string, ofTask error) (*tasks.Loop, error) {
-	if !errors.Is(ofTask, tasks.ErrNotFound) {
-		return nil, ofTask
+// fallBackToLoop returns the loop with an ID, if taskErr, the error of a request for a task, says
+// that there is no such task. If taskErr is nil or another error, or if there is no such loop
+// either, it returns taskErr.
+func fallBackToLoop(ctx context.Context, conn *connect.Connection, id string, taskErr error) (*tasks.Loop, error) {
+	if !errors.Is(taskErr, tasks.ErrNotFound) {
+		return nil, taskErr
 	}
-	l, err := conn.Loop(ctx, id)
+	loop, err := conn.Loop(ctx, id)
 	if isNoLoop(err) {
-		return nil, ofTask
+		return nil, taskErr
 	}
-	return l, err
+	return loop, err
 }
 
-// missingBesideLoop returns tasks.ErrNotFound if a loop has the ID and no task has. The removal of
-// a missing task succeeds, so without this check it would never reach loopInstead.
-func missingBesideLoop(ctx context.Context, conn *connect.Connection, id string) error {
+// notFoundIfOnlyLoop returns tasks.ErrNotFound if a loop has the ID and no task has. The removal of
+// a missing task succeeds, so without this check it would never reach fallBackToLoop.
+func notFoundIfOnlyLoop(ctx context.Context, conn *connect.Connection, id string) error {
 	_, err := conn.Loop(ctx, id)
 	if isNoLoop(err) {
 		return nil
@@ -49,118 +50,118 @@ func isNoLoop(err error) bool {
 }
 
 // showLoopWarnings shows the warnings that the user has not read yet.
-func (a *actions) showLoopWarnings(l *tasks.Loop, news *view.LoopNews) {
-	for _, warning := range news.Untold(l.RoundWarnings) {
+func (a *actions) showLoopWarnings(loop *tasks.Loop, news *view.LoopNews) {
+	for _, warning := range news.Untold(loop.RoundWarnings) {
 		a.io.Message("%s", warning)
 	}
 }
 
 // loopObject returns the JSON of a loop. It has the series (the values of earlier rounds) only if
 // the command prints JSON.
-func loopObject(ctx context.Context, conn *connect.Connection, l *tasks.Loop, asJSON bool) (view.LoopJSON, error) {
-	if !asJSON || l.ValueRound == 0 { // ValueRound is 0 if no round has had a value
-		return view.Loop(l), nil
+func loopObject(ctx context.Context, conn *connect.Connection, loop *tasks.Loop, asJSON bool) (view.LoopJSON, error) {
+	if !asJSON || loop.ValueRound == 0 { // ValueRound is 0 if no round has had a value
+		return view.Loop(loop), nil
 	}
-	series, err := conn.LoopValues(ctx, l.ID)
-	return view.LoopWithSeries(l, series), err
+	series, err := conn.LoopValues(ctx, loop.ID)
+	return view.LoopWithSeries(loop, series), err
 }
 
-func (a *actions) showLoop(ctx context.Context, conn *connect.Connection, l *tasks.Loop, asJSON bool) error {
-	a.showLoopWarnings(l, &view.LoopNews{})
-	if l.FilesLostRound > 0 {
-		a.io.Message("%s", view.MissingFiles(l.ID, l.FilesLostRound))
+func (a *actions) showLoop(ctx context.Context, conn *connect.Connection, loop *tasks.Loop, asJSON bool) error {
+	a.showLoopWarnings(loop, &view.LoopNews{})
+	if loop.FilesLostRound > 0 {
+		a.io.Message("%s", view.MissingFiles(loop.ID, loop.FilesLostRound))
 	}
-	object, err := loopObject(ctx, conn, l, asJSON)
+	object, err := loopObject(ctx, conn, loop, asJSON)
 	if err != nil {
 		return err
 	}
 	line := func(name, text string) {
 		if text != "" {
-			a.io.PrintField(10, name, present.Visible(text))
+			a.io.PrintField(fieldNameWidth, name, present.Visible(text))
 		}
 	}
 	return a.io.PrintObject(asJSON, object, func() {
-		line("id", l.ID)
+		line("id", loop.ID)
 		line("state", object.State)
 		line("namespaces", object.Namespaces)
-		line("work", l.Work)
-		line("progress", view.LoopSummary(l))
-		if l.Cells+l.Messages > 0 {
-			line("unfinished", fmt.Sprintf("cells: %d, messages: %d", l.Cells, l.Messages))
+		line("work", loop.Work)
+		line("progress", view.LoopSummary(loop))
+		if loop.Cells+loop.Messages > 0 {
+			line("unfinished", fmt.Sprintf("cells: %d, messages: %d", loop.Cells, loop.Messages))
 		}
-		line("value", view.LoopValue(l))
-		if l.FileBytes > 0 {
-			line("files", resources.FormatSize(l.FileBytes))
+		line("value", view.LoopValue(loop))
+		if loop.FileBytes > 0 {
+			line("files", resources.FormatSize(loop.FileBytes))
 		}
-		line("stores", view.LoopStores(l))
-		line("losses", view.LoopLosses(l))
-		for _, change := range l.Steering {
+		line("stores", view.LoopStores(loop))
+		line("losses", view.LoopLosses(loop))
+		for _, change := range loop.Steering {
 			line("steering", change)
 		}
 		line("started", object.Started)
 		line("changed", object.Changed)
-		line("problem", l.Problem)
-		for _, failure := range view.LoopFailures(l) {
+		line("problem", loop.Problem)
+		for _, failure := range view.LoopFailures(loop) {
 			line("error", failure)
 		}
-		if l.State == tasks.Failed {
-			line("advice", adviceForFailedLoop(l))
-		} else if l.Stopping && !l.Storing {
-			line("advice", taskopts.CutAdvice(l.ID))
+		if loop.State == tasks.Failed {
+			line("advice", adviceForFailedLoop(loop))
+		} else if loop.Stopping && !loop.Storing {
+			line("advice", taskopts.CutAdvice(loop.ID))
 		}
 	})
 }
 
 // adviceForFailedLoop returns the commands that continue a failed loop. A repeated command always
 // works. "farm task retry" needs the loop's own token, and keeps the code.
-func adviceForFailedLoop(l *tasks.Loop) string {
-	repeat := "repeat the loop's command with --resume '{}' --id " + l.ID
-	return fmt.Sprintf(`correct the cause, and use "farm task retry %s"; with other code or another token, %s`, l.ID, repeat)
+func adviceForFailedLoop(loop *tasks.Loop) string {
+	repeat := "repeat the loop's command with --resume '{}' --id " + loop.ID
+	return fmt.Sprintf(`correct the cause, and use "farm task retry %s"; with other code or another token, %s`, loop.ID, repeat)
 }
 
 // waitForLoop waits until a loop has ended, failed or stopped. Ctrl-C ends only the waiting.
-func (a *actions) waitForLoop(ctx context.Context, conn *connect.Connection, l *tasks.Loop, outDir string, asJSON bool) error {
-	id := l.ID
+func (a *actions) waitForLoop(ctx context.Context, conn *connect.Connection, loop *tasks.Loop, outDir string, asJSON bool) error {
+	id := loop.ID
 	var news view.LoopNews
-	folder := &loopFolder{io: a.io, conn: conn, dir: outDir, flat: len(l.Namespaces) == 1}
+	folder := &loopFolder{io: a.io, conn: conn, dir: outDir, flat: len(loop.Namespaces) == 1}
 	watch, endBar := a.showRounds(ctx, &news, folder)
-	l, err := conn.WaitLoop(ctx, id, watch)
+	loop, err := conn.WaitLoop(ctx, id, watch)
 	endBar()
-	if l == nil || l.State == tasks.Running {
+	if loop == nil || loop.State == tasks.Running {
 		work.ReportWorkContinues(ctx, a.io, "loop "+id, "farm task wait "+id)
 		return err
 	}
-	a.showLoopWarnings(l, &news)
-	ofFiles := folder.finish(ctx, l, nil)
+	a.showLoopWarnings(loop, &news)
+	filesErr := folder.finish(ctx, loop, nil)
 	if asJSON {
-		object, err := loopObject(ctx, conn, l, asJSON)
+		object, err := loopObject(ctx, conn, loop, asJSON)
 		if err == nil {
 			err = a.io.PrintJSON(object)
 		}
-		return errors.Join(err, l.Err(), ofFiles)
+		return errors.Join(err, loop.Err(), filesErr)
 	}
-	if l.Err() == nil {
-		a.io.Message("%s", view.LoopSummary(l))
+	if loop.Err() == nil {
+		a.io.Message("%s", view.LoopSummary(loop))
 	}
-	return errors.Join(l.Err(), ofFiles)
+	return errors.Join(loop.Err(), filesErr)
 }
 
 // loopChange is the meaning of a bulkVerb for a loop. It returns the new state, or nil if there is
 // none.
 type loopChange func(context.Context, *connect.Connection, *tasks.Loop) (*tasks.Loop, error)
 
-// changeLoop applies a verb to a loop, as a function for cmdline.ForEach.
-func (a *actions) changeLoop(ctx context.Context, conn *connect.Connection, change loopChange, l *tasks.Loop, asJSON bool) (show func() error, err error) {
-	l, err = change(ctx, conn, l)
-	if err != nil || l == nil {
+// changeLoop applies a verb to a loop. show prints the new state of the loop, and can be nil.
+func (a *actions) changeLoop(ctx context.Context, conn *connect.Connection, change loopChange, loop *tasks.Loop, asJSON bool) (show func() error, err error) {
+	loop, err = change(ctx, conn, loop)
+	if err != nil || loop == nil {
 		return nil, err
 	}
 	return func() error {
-		return a.io.PrintObject(asJSON, view.Loop(l), func() {
-			a.io.Message("%s", view.LoopSummary(l))
-			a.adviseOnStop(l)
-			if l.State == tasks.Failed {
-				a.io.Message("to continue it: farm task retry %s; to give it up: farm task remove %[1]s", l.ID)
+		return a.io.PrintObject(asJSON, view.Loop(loop), func() {
+			a.io.Message("%s", view.LoopSummary(loop))
+			a.adviseOnStop(loop)
+			if loop.State == tasks.Failed {
+				a.io.Message("to continue it: farm task retry %s; to give it up: farm task remove %[1]s", loop.ID)
 			}
 		})
 	}, nil
@@ -168,29 +169,30 @@ func (a *actions) changeLoop(ctx context.Context, conn *connect.Connection, chan
 
 // adviseOnStop tells the user how to wait for a loop that is still stopping, and how to cut its
 // round short.
-func (a *actions) adviseOnStop(l *tasks.Loop) {
-	if !l.Stopping {
+func (a *actions) adviseOnStop(loop *tasks.Loop) {
+	if !loop.Stopping {
 		return
 	}
-	a.io.Message("it has not stopped yet; to wait for that: farm task wait %s", l.ID)
-	if !l.Storing {
-		a.io.Message("%s", taskopts.CutAdvice(l.ID))
+	a.io.Message("it has not stopped yet; to wait for that: farm task wait %s", loop.ID)
+	if !loop.Storing {
+		a.io.Message("%s", taskopts.CutAdvice(loop.ID))
 	}
 }
 
-// stopLoop waits for the stop, so that the next command finds the last round in the namespaces.
-func stopLoop(ctx context.Context, conn *connect.Connection, l *tasks.Loop) (*tasks.Loop, error) {
-	return conn.StopLoop(taskopts.UntilStopped(ctx), l.ID)
+// stopLoop stops a loop and waits for the stop, so that the next command finds the last round in
+// the namespaces.
+func stopLoop(ctx context.Context, conn *connect.Connection, loop *tasks.Loop) (*tasks.Loop, error) {
+	return conn.StopLoop(taskopts.UntilStopped(ctx), loop.ID)
 }
 
-func (a *actions) retryLoop(ctx context.Context, conn *connect.Connection, l *tasks.Loop) (*tasks.Loop, error) {
-	return conn.RetryLoop(a.io.WithWarnings(ctx), l.ID)
+func (a *actions) retryLoop(ctx context.Context, conn *connect.Connection, loop *tasks.Loop) (*tasks.Loop, error) {
+	return conn.RetryLoop(a.io.WithWarnings(ctx), loop.ID)
 }
 
-// removeLoop ends a loop for good. As for a task, a success needs force.
-func removeLoop(ctx context.Context, conn *connect.Connection, l *tasks.Loop, force bool) error {
-	if l.State == tasks.Succeeded && !force {
-		return fmt.Errorf("%w: loop %s has succeeded, and a removal discards its output and files: use --force", tasks.ErrConflict, l.ID)
+// removeLoop ends a loop for good. Like a succeeded task, a succeeded loop needs force.
+func removeLoop(ctx context.Context, conn *connect.Connection, loop *tasks.Loop, force bool) error {
+	if loop.State == tasks.Succeeded && !force {
+		return fmt.Errorf("%w: loop %s has succeeded, and a removal discards its output and files: use --force", tasks.ErrConflict, loop.ID)
 	}
-	return conn.DropLoop(ctx, l.ID)
+	return conn.DropLoop(ctx, loop.ID)
 }

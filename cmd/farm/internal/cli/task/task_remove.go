@@ -16,7 +16,7 @@ import (
 
 func (a *actions) taskRemoveCommand() *cli.Command {
 	var force bool
-	cmd := a.bulkCommand(bulkVerb{name: "remove", usage: "remove finished tasks", participle: "removed", states: append(slices.Clip(parkedStates), tasks.Unconfirmed, tasks.Succeeded), defaultStates: "failed",
+	return a.bulkCommand(bulkVerb{name: "remove", usage: "remove finished tasks", participle: "removed", states: append(slices.Clip(unsuccessfulStates), tasks.Unconfirmed, tasks.Succeeded), defaultStates: "failed",
 		description: "Without this command, farm removes tasks at the end of their retention period (--keep). A task runs again if its ID is submitted " +
 			"after its removal, so succeeded tasks need --force; in a namespace, the receipt of its ID stays with its effect. There are two exceptions. The command removes a succeeded task that has created files, " +
 			"after the end of its job, to make room for other files. And while full disks stop the farm, --state succeeded also removes " +
@@ -34,11 +34,11 @@ func (a *actions) taskRemoveCommand() *cli.Command {
 			}
 			return conn.DropAll(ctx, f)
 		},
-		changeLoop: func(ctx context.Context, conn *connect.Connection, l *tasks.Loop) (*tasks.Loop, error) {
-			return nil, removeLoop(ctx, conn, l, force)
+		changeLoop: func(ctx context.Context, conn *connect.Connection, loop *tasks.Loop) (*tasks.Loop, error) {
+			return nil, removeLoop(ctx, conn, loop, force)
 		},
 		changeOne: func(conn *connect.Connection, ctx context.Context, id string) (*tasks.Info, error) {
-			if err := missingBesideLoop(ctx, conn, id); err != nil {
+			if err := notFoundIfOnlyLoop(ctx, conn, id); err != nil {
 				return nil, err
 			}
 			if force {
@@ -46,11 +46,11 @@ func (a *actions) taskRemoveCommand() *cli.Command {
 			}
 			return nil, conn.Drop(ctx, id)
 		}})
-	return cmd
 }
 
-// removeSucceeded removes the succeeded tasks that need no --force. It yields the same elements as
-// DropAll.
+// removeSucceeded removes the succeeded tasks that need no --force: those with files, and while the
+// disks are full also those without --keep. Like DropAll, it yields the ID and the error of each
+// task. Drop spares other succeeded tasks, whereas Purge removes them too.
 func (a *actions) removeSucceeded(ctx context.Context, conn *connect.Connection, f tasks.Filter) iter.Seq2[string, error] {
 	return func(yield func(string, error) bool) {
 		for id, err := range conn.DropAll(ctx, f) {
@@ -76,7 +76,7 @@ func (a *actions) removeSucceeded(ctx context.Context, conn *connect.Connection,
 func purgeWithoutKeep(ctx context.Context, conn *connect.Connection, f tasks.Filter, yield func(string, error) bool) {
 	removed := source.Counts{}
 	defer func() { warning.Tell(ctx, removed.Removal()) }()
-	for cursor, more := "", true; more; more = cursor != "" {
+	for cursor := ""; ; {
 		page, err := conn.Search(ctx, f, cursor)
 		if err != nil {
 			yield("", err)
@@ -91,7 +91,7 @@ func purgeWithoutKeep(ctx context.Context, conn *connect.Connection, f tasks.Fil
 				continue
 			}
 			err := conn.Purge(ctx, t.ID)
-			if err != nil && !errors.Is(err, tasks.ErrConflict) {
+			if err != nil && !errors.Is(err, tasks.ErrConflict) { // a conflict concerns only this task
 				yield("", err)
 				return
 			}
@@ -101,6 +101,9 @@ func purgeWithoutKeep(ctx context.Context, conn *connect.Connection, f tasks.Fil
 			if !yield(t.ID, err) {
 				return
 			}
+		}
+		if page.Next == "" {
+			return
 		}
 		cursor = page.Next
 	}

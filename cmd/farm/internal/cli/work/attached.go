@@ -26,6 +26,10 @@ import (
 	"farm/tasks"
 )
 
+// This file handles the files of programs and commands, in both directions: --file sends files into
+// the private folder of a run, and --out-dir fetches the files that the run has created there. It
+// has the flags, the downloads, and the messages about both. files.go reads the files of cells.
+
 // HomeAdvice tells how to get the files that a task writes below HOME.
 const HomeAdvice = "--out-dir gets only those in the current folder, and \"farm run --here\" uses your own HOME"
 
@@ -114,10 +118,10 @@ func UseFlag(to *[]string) cli.Flag {
 // SharedFiles returns the files and folders of the --file flags of a program or command, as in
 // tasks.Task.Shared.
 func SharedFiles(flags []string) (shared map[string]string, err error) {
-	for _, f := range flags {
-		name, path := nameOfFile(f)
+	for _, flag := range flags {
+		name, path := parseFileFlag(flag)
 		if name == "" || path == "" {
-			return nil, usage.Errorf("--file %q is not FILE or NAME=FILE", f)
+			return nil, usage.Errorf("--file %q is not FILE or NAME=FILE", flag)
 		}
 		if _, err := os.Stat(path); err != nil {
 			return nil, usage.MissingFile(err)
@@ -137,26 +141,26 @@ func SharedFiles(flags []string) (shared map[string]string, err error) {
 	return shared, nil
 }
 
-// TellOmitted tells the user what does not travel with the folders of SharedFiles.
+// TellOmitted tells the user which parts of the folders in shared, a result of SharedFiles, farm
+// does not send.
 func TellOmitted(streams *console.Streams, shared map[string]string) {
 	var sources []bundle.Source
 	for _, name := range slices.Sorted(maps.Keys(shared)) {
 		sources = append(sources, bundle.Source{Name: name, Path: shared[name], Project: true})
 	}
 	list, err := bundle.Scan(sources...)
-	if err == nil && len(list.Omitted()) > 0 { // the submission reports an error
+	if err == nil && len(list.Omitted()) > 0 { // an error is left to the submission
 		streams.Message("--file leaves out %.200s; --file NAME=FOLDER sends such a folder too", strings.Join(list.Omitted(), " and "))
 	}
 }
 
 // CheckOutDir returns an error if the value of --out-dir, which can be "", cannot be a folder for
-// the files of a job.
+// created files. The folder need not exist yet.
 func CheckOutDir(dir string) error {
-	switch st, err := os.Stat(dir); {
-	case errors.Is(err, fs.ErrNotExist):
-	case err != nil:
+	switch info, err := os.Stat(dir); {
+	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return usage.Errorf("--out-dir: %v", err)
-	case !st.IsDir():
+	case err == nil && !info.IsDir():
 		return usage.Errorf("--out-dir: %s is a file, not a folder", dir)
 	}
 	if dir == "" {
@@ -179,7 +183,7 @@ func savedSince(conn *connect.Connection, before tasks.Transfers) tasks.Transfer
 	return tasks.Transfers{SavedFiles: now.SavedFiles - before.SavedFiles, SavedBytes: now.SavedBytes - before.SavedBytes}
 }
 
-// TellWritten is TellSaved for one of several folders.
+// TellWritten tells the user how many files a folder has received, according to t.
 func TellWritten(streams *console.Streams, t tasks.Transfers, dir string) {
 	if t.SavedFiles == 0 {
 		streams.Message("no file was written to %s: farm collects only the files that a task creates in its current folder", dir)
@@ -188,7 +192,8 @@ func TellWritten(streams *console.Streams, t tasks.Transfers, dir string) {
 	streams.Message("wrote %s to %s", savedText(t), dir)
 }
 
-// TellSavedUntil is TellSaved for results that end at an unsuccessful input.
+// TellSavedUntil is like TellSaved for a job whose results end at the unsuccessful input at
+// position.
 func TellSavedUntil(streams *console.Streams, conn *connect.Connection, dir, job string, position uint64) {
 	streams.Message("wrote %s to %s, and no files of the inputs after input %d; \"farm job results --max-failures -1 --out-dir FOLDER %s\" writes the files of all successful inputs",
 		savedText(conn.Transfers()), dir, position, job)
@@ -231,7 +236,7 @@ func SaveFailedFiles(ctx context.Context, streams *console.Streams, conn *connec
 	before := conn.Transfers()
 	err := conn.SaveFiles(ctx, task.ID, dir)
 	// After it has written the files, SaveFiles returns the task's own failure.
-	if _, saved := errors.AsType[*tasks.TaskError](err); saved {
+	if _, isSaved := errors.AsType[*tasks.TaskError](err); isSaved {
 		TellWritten(streams, savedSince(conn, before), filepath.Join(dir, tasks.FailedFolder))
 	} else if err != nil {
 		streams.Message("%v", err)

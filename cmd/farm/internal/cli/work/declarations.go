@@ -13,24 +13,24 @@ func (s Source) OnlyDeclaresFunctions() bool {
 	if err != nil { // a cell needs no package clause
 		file, err = parser.ParseFile(token.NewFileSet(), "", "package cell\n"+s.Text, parser.SkipObjectResolution)
 	}
-	if err != nil { // the cell has statements
+	if err != nil { // the cell has statements, or a syntax error
 		return false
 	}
-	found := false
+	hasFunction := false
 	for _, decl := range file.Decls {
-		f, ok := decl.(*ast.FuncDecl)
-		if !ok && hasCall(decl) {
+		fn, isFunc := decl.(*ast.FuncDecl)
+		if !isFunc && hasCall(decl) { // as in "var x = f()"
 			return false
 		}
-		if !ok || f.Recv != nil {
+		if !isFunc || fn.Recv != nil {
 			continue
 		}
-		if f.Name.Name == "main" || f.Name.Name == "init" {
+		if fn.Name.Name == "main" || fn.Name.Name == "init" {
 			return false
 		}
-		found = true
+		hasFunction = true
 	}
-	return found
+	return hasFunction
 }
 
 func hasCall(decl ast.Decl) bool {

@@ -24,18 +24,18 @@ func FileFlag(to *[]string) cli.Flag {
 		})}
 }
 
-// ReadFiles reads the files of the --file flags. It stops when they exceed their common
-// limit.
+// ReadFiles reads the files of the --file flags of a cell, and returns their contents by name. It
+// fails if they exceed tasks.MaxFiles bytes together.
 func ReadFiles(flags []string) (map[string][]byte, error) {
 	if len(flags) == 0 {
 		return nil, nil
 	}
 	files, total := map[string][]byte{}, 0
-	for _, f := range flags {
-		for _, f := range splitFiles(f) {
-			name, path := nameOfFile(f)
+	for _, flag := range flags {
+		for _, file := range splitFiles(flag) {
+			name, path := parseFileFlag(file)
 			if name == "" || path == "" {
-				return nil, usage.Errorf("--file %q is not FILE or NAME=FILE", f)
+				return nil, usage.Errorf("--file %q is not FILE or NAME=FILE", file)
 			}
 			if _, twice := files[name]; twice {
 				return nil, usage.Errorf("--file: two files have the name %q; NAME=FILE gives one of them another name", name)
@@ -51,11 +51,11 @@ func ReadFiles(flags []string) (map[string][]byte, error) {
 	return files, nil
 }
 
-// nameOfFile splits a --file flag into the name for the code and the path. The sign = can
+// parseFileFlag splits a --file flag into the name for the code and the path. The sign = can
 // also be part of the path, as in day=1/data.csv.
-func nameOfFile(flag string) (name, path string) {
+func parseFileFlag(flag string) (name, path string) {
 	name, path, named := strings.Cut(flag, "=")
-	if !named || !exists(path) && exists(flag) {
+	if !named || (!exists(path) && exists(flag)) {
 		return filepath.Base(flag), flag
 	}
 	return name, path
@@ -65,12 +65,12 @@ func nameOfFile(flag string) (name, path string) {
 // part is a file and no file has the name of the whole value.
 func splitFiles(flag string) []string {
 	parts := strings.Split(flag, ",")
-	if _, path := nameOfFile(flag); len(parts) == 1 || exists(path) {
+	if _, path := parseFileFlag(flag); len(parts) == 1 || exists(path) {
 		return []string{flag}
 	}
 	for i, part := range parts {
 		parts[i] = strings.TrimSpace(part)
-		if _, path := nameOfFile(parts[i]); !exists(path) {
+		if _, path := parseFileFlag(parts[i]); !exists(path) {
 			return []string{flag}
 		}
 	}
@@ -82,6 +82,7 @@ func exists(path string) bool {
 	return err == nil
 }
 
+// readAtMost reads a file for a cell. limit is the number of bytes that remain of tasks.MaxFiles.
 func readAtMost(path string, limit int) ([]byte, error) {
 	if IsFolder(path) {
 		return nil, usage.Errorf("--file: %s is a folder, which a cell cannot read; %s", path, ProgramAdvice)

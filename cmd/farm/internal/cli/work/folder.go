@@ -60,7 +60,7 @@ func LoadFolder(ctx context.Context, streams *console.Streams, dir, call string,
 
 // readFolder reads the package in a folder. An error of check is a mistake in the command line.
 func readFolder(ctx context.Context, streams *console.Streams, dir string, o tasks.BuildOptions, check func(*gobuild.Package) error) (*Folder, error) {
-	defer showStep(streams, "reading "+dir)()
+	defer showActivity(streams, "reading "+dir)()
 	p, err := gobuild.Load(ctx, dir, gobuild.Options{Tags: o.Tags})
 	if err != nil {
 		return nil, BuildFailed(streams, err)
@@ -73,30 +73,32 @@ func readFolder(ctx context.Context, streams *console.Streams, dir string, o tas
 
 // Build compiles the program for the workers of a farm.
 func (f *Folder) Build(ctx context.Context, streams *console.Streams, conn *connect.Connection) (*tasks.Program, error) {
-	defer showStep(streams, "building "+f.Dir)()
+	defer showActivity(streams, "building "+f.Dir)()
 	p, err := conn.Build(gobuild.WithLoaded(ctx, f.Package), f.Dir, f.options)
 	return p, BuildFailed(streams, err)
 }
 
-// slowStep is the time after which a step that has no progress line is worth a message.
+// slowStep is the time after which reading or building a program gets a message, if there is no
+// progress line.
 const slowStep = 10 * time.Second
 
-// showStep shows the name and the duration of a step, until the caller ends it.
-func showStep(streams *console.Streams, step string) (end func()) {
+// showActivity shows the name and the duration of an activity, until the caller ends it. If the
+// output cannot replace a line, it prints one message after slowStep instead.
+func showActivity(streams *console.Streams, activity string) (end func()) {
 	if !streams.CanReplaceLine() {
 		told := make(chan struct{})
 		timer := time.AfterFunc(slowStep, func() {
-			streams.Message("still %s; the first build of a program can take a minute", step)
+			streams.Message("still %s; the first build of a program can take a minute", activity)
 			close(told)
 		})
 		return func() {
-			if !timer.Stop() {
+			if !timer.Stop() { // the message must not appear after the end
 				<-told
 			}
 		}
 	}
 	begun := time.Now()
-	return streams.Progress(func() string { return fmt.Sprintf("%s  %v", step, time.Since(begun).Round(time.Second)) }).End
+	return streams.Progress(func() string { return fmt.Sprintf("%s  %v", activity, time.Since(begun).Round(time.Second)) }).End
 }
 
 // BuildFailed prints the errors of the go command as they are, so that editors can open their

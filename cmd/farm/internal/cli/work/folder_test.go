@@ -13,7 +13,7 @@ func TestSlowStepSpeaksInAPipe(t *testing.T) {
 	for took, lines := range map[time.Duration]int{slowStep / 2: 0, 6 * slowStep: 1} {
 		synctest.Test(t, func(t *testing.T) {
 			var pipe strings.Builder
-			end := showStep(&console.Streams{Err: &pipe}, "building shop")
+			end := showActivity(&console.Streams{Err: &pipe}, "building shop")
 			<-time.After(took)
 			end()
 			if got := pipe.String(); strings.Count(got, "still building shop") != lines {

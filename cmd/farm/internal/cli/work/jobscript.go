@@ -22,15 +22,15 @@ const maxFollowedPaths = 2048
 // warnOfAllocation warns of the mentioned variables whose values differ between jobs of sbatch, but
 // not between inputs. source names the command or script in the message.
 func (c *VariableCheck) warnOfAllocation(source string, mentioned []string) {
-	knowsTask := slices.Contains(mentioned, "FARM_TASK")
+	usesTaskID := slices.Contains(mentioned, "FARM_TASK") // which keeps the inputs apart
 	for _, name := range mentioned {
 		var text string
-		switch _, isSent := c.place.Env[name]; {
-		case isSent, c.told[name]:
+		switch _, isSent := c.surroundings.Env[name]; {
+		case isSent, c.warned[name]:
 			continue
 		case name == "SLURM_ARRAY_TASK_ID":
 			text = "which farm does not set; give the command the number of its input, for example with --grid i=1..100 and {i}"
-		case knowsTask, c.place.OwnAllocation, c.place.Here:
+		case usesTaskID, c.surroundings.OwnAllocation, c.surroundings.Here:
 			// With --here, the job prints its own warning of what inputs share.
 			continue
 		case name == "SLURM_JOB_ID", name == "SLURM_JOBID":
@@ -39,7 +39,7 @@ func (c *VariableCheck) warnOfAllocation(source string, mentioned []string) {
 		default:
 			continue
 		}
-		c.told[name] = true
+		c.warned[name] = true
 		c.streams.Message("warning: %s names %s, %s", source, name, text)
 	}
 }
@@ -49,13 +49,13 @@ func (c *VariableCheck) warnOfAllocation(source string, mentioned []string) {
 func (c *VariableCheck) followScripts(path, text string) {
 	for _, next := range pathsInScript(path, text) {
 		next = filepath.Clean(next)
-		if c.followed[next] || len(c.followed) >= maxFollowedPaths {
+		if c.followedPaths[next] || len(c.followedPaths) >= maxFollowedPaths {
 			continue
 		}
-		c.followed[next] = true
+		c.followedPaths[next] = true
 		if text := readScript(next); text != "" {
 			c.warnOfAllocation(strconv.Quote(next), variablesOfScript(text))
-			if strings.HasPrefix(text, "#!") || strings.Contains(text, "$") { // most other files are data
+			if looksLikeScript(text) {
 				c.followScripts(next, text)
 			}
 		}
@@ -64,9 +64,10 @@ func (c *VariableCheck) followScripts(path, text string) {
 
 // pathsInScript returns the paths of the files that the script at a path may run.
 func pathsInScript(path, text string) (paths []string) {
+	// Known has the words whose values follow from these variables, and Unknown has the others.
 	words := shell.ReadWords(text, map[string]string{"HOME": os.Getenv("HOME"), "PWD": ".", "SLURM_SUBMIT_DIR": "."})
 	for _, w := range words.Known {
-		for _, folder := range w.Folders {
+		for _, folder := range w.Folders { // to which the script may have changed
 			paths = append(paths, shell.Join(folder, w.Text))
 		}
 		paths = append(paths, w.Text)

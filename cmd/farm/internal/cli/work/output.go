@@ -28,19 +28,25 @@ func Follow(ctx context.Context, streams *console.Streams, conn *connect.Connect
 	return console.NewOutput(streams).Follow(ctx, conn.Client, id)
 }
 
-// ShowOutcome shows a finished task: as a JSON object, or its value or failure as text.
+// ShowOutcome shows a finished task: as a JSON object, or its value or failure as text. prefix
+// begins each line of text. ShowOutcome returns the task's failure, marked with cmdline.ErrSilent
+// if it has been shown.
 func ShowOutcome(streams *console.Streams, src Source, info *tasks.Info, asJSON bool, prefix string) error {
 	err := info.Err()
 	if !asJSON {
 		return TaskEnd(streams, src, info, err, prefix)
 	}
-	if e := streams.PrintJSON(view.Task(info)); e != nil || err == nil {
-		return e
+	if printErr := streams.PrintJSON(view.Task(info)); printErr != nil {
+		return printErr
+	}
+	if err == nil {
+		return nil
 	}
 	return fmt.Errorf("%w (%w)", cmdline.ErrSilent, err)
 }
 
-// TaskEnd shows the value of a task, or the reason for its failure. info may be nil.
+// TaskEnd shows the value of a task, or its failure if err is a *tasks.TaskError. It marks that
+// error with cmdline.ErrSilent, and returns other errors unchanged. info may be nil.
 func TaskEnd(streams *console.Streams, src Source, info *tasks.Info, err error, prefix string) error {
 	var failure *tasks.TaskError
 	if errors.As(err, &failure) {
@@ -67,6 +73,7 @@ func TaskEnd(streams *console.Streams, src Source, info *tasks.Info, err error, 
 // terminals can open.
 func PrintFailure(streams *console.Streams, src Source, err *tasks.TaskError, prefix string) {
 	msg := src.addName(err.Message)
+	// An error that a method has returned is its answer, and appears unchanged.
 	isAnswer := err.Kind == kinds.ReturnedError && src.Name == string(kinds.Program)
 	isAboutSource := err.Kind == "compile" || err.Kind == "not-allowed"
 	if isAnswer {
@@ -88,8 +95,8 @@ func PrintFailure(streams *console.Streams, src Source, err *tasks.TaskError, pr
 
 // ReportWorkContinues tells the user after Ctrl-C that the work continues, and which
 // command returns to it.
-func ReportWorkContinues(ctx context.Context, streams *console.Streams, what, how string) {
+func ReportWorkContinues(ctx context.Context, streams *console.Streams, subject, command string) {
 	if errors.Is(context.Cause(ctx), cmdline.ErrInterrupted) {
-		streams.Message("%s continues; use \"%s\" to return to it", what, how)
+		streams.Message("%s continues; use \"%s\" to return to it", subject, command)
 	}
 }

@@ -27,7 +27,9 @@ func AddOwnPaths(streams *console.Streams, shared map[string]string, flags, comm
 	for _, flag := range flags {
 		path := filepath.Clean(flag)
 		// Only a flag without NAME= and with a folder in its path counts.
-		if _, named := nameOfFile(flag); named == flag && filepath.IsLocal(path) && filepath.Dir(path) != "." {
+		_, flagPath := parseFileFlag(flag)
+		hasName := flagPath != flag
+		if !hasName && filepath.IsLocal(path) && filepath.Dir(path) != "." {
 			paths = append(paths, path)
 		}
 	}
@@ -54,8 +56,9 @@ func AddOwnPaths(streams *console.Streams, shared map[string]string, flags, comm
 // makesFolderOf reports whether a command line has a mkdir with the first folder of a path.
 func makesFolderOf(line, path string) bool {
 	folder, _, _ := strings.Cut(path, "/")
-	return slices.ContainsFunc(strings.Split(line, "mkdir")[1:], func(after string) bool {
-		if end := strings.IndexAny(after, ";&|\n"); end >= 0 {
+	afterEachMkdir := strings.Split(line, "mkdir")[1:]
+	return slices.ContainsFunc(afterEachMkdir, func(after string) bool {
+		if end := strings.IndexAny(after, ";&|\n"); end >= 0 { // the end of that command
 			after = after[:end]
 		}
 		return hasPath(after, folder)
@@ -88,10 +91,12 @@ func adviseOnPaths(streams *console.Streams, shared map[string]string, paths []s
 
 // hasPath reports whether a text has a relative path, and not only a longer name that ends with it.
 func hasPath(text, path string) bool {
+	const delimiters = " \t\n'\"`=:,;|&<>([@" // characters after which a path can begin
 	pieces := strings.Split(text, path)
-	return slices.ContainsFunc(pieces[:len(pieces)-1], func(before string) bool {
+	beforeEachMatch := pieces[:len(pieces)-1]
+	return slices.ContainsFunc(beforeEachMatch, func(before string) bool {
 		before = strings.TrimSuffix(before, "./")
-		return before == "" || strings.ContainsAny(before[len(before)-1:], " \t\n'\"`=:,;|&<>([@")
+		return before == "" || strings.ContainsAny(before[len(before)-1:], delimiters)
 	})
 }
 

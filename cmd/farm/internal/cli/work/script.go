@@ -28,15 +28,17 @@ func BashFlag(to *bool) cli.Flag {
 // each file of --file by its name.
 func WarnOfMissingPrograms(streams *console.Streams, command []string, shared map[string]string, grants []string) {
 	script := argv.Script(command)
-	for _, p := range shell.Programs(script) {
-		if !shell.IsRelative(p.Name) || strings.HasPrefix(script, p.Name) {
+	for _, program := range shell.Programs(script) {
+		if !shell.IsRelative(program.Name) || strings.HasPrefix(script, program.Name) {
 			continue // a missing first program is an error of its own
 		}
-		top, _, _ := strings.Cut(path.Clean(p.Name), "/")
-		provided := shared[top] != "" || shared["."] != "" || shared[path.Clean(p.Name)] != "" ||
+		// The run has the program if --file sends it or its top folder, or if a grant such as
+		// read:NAME provides that folder.
+		top, _, _ := strings.Cut(path.Clean(program.Name), "/")
+		provided := shared[top] != "" || shared["."] != "" || shared[path.Clean(program.Name)] != "" ||
 			slices.ContainsFunc(grants, func(g string) bool { return strings.HasSuffix(g, ":"+top) })
-		if _, err := os.Stat(p.Name); err != nil && !provided {
-			streams.Message("warning: this machine lacks the program %s, so a run has it only if the command creates it", p.Name)
+		if _, err := os.Stat(program.Name); err != nil && !provided {
+			streams.Message("warning: this machine lacks the program %s, so a run has it only if the command creates it", program.Name)
 			return
 		}
 	}

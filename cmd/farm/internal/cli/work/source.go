@@ -3,7 +3,7 @@
 //
 // A task runs a cell (Go source that farm interprets), a program (a compiled Go package), a
 // command, or a handler. A run is one execution of a program or command. It has a private folder on
-// the worker, and a file travels if farm sends it there.
+// the worker, with only the files that farm sends there.
 package work
 
 import (
@@ -63,6 +63,7 @@ func ReadSource(streams *console.Streams, path string) (Source, error) {
 	return Source{Name: name, Text: string(b)}, nil
 }
 
+// These patterns match LINE:COLUMN at the beginning of a message, and of a frame of a stack.
 var (
 	leadingPosition = regexp.MustCompile(`(?m)^(\d+:\d+: )`)
 	barePosition    = regexp.MustCompile(`^(?:cell )?(\d+:\d+)\b`)
@@ -86,8 +87,8 @@ func (s Source) nameFrame(frame string) string {
 	return barePosition.ReplaceAllString(frame, strings.ReplaceAll(s.Name, "$", "$$")+":$1")
 }
 
-// check checks the source as the farm would, before anything is submitted. It returns the
-// *tasks.TaskError that the task would have.
+// check checks the source as the farm would, before anything is submitted. items is the content of
+// the namespace. check returns the *tasks.TaskError that the task would have.
 func (s Source) check(items map[string][]byte) error {
 	return assist.Check(items, s.Engine, s.Text)
 }
@@ -97,14 +98,14 @@ func EngineFlag(to *string) cli.Flag {
 	return &cli.GenericFlag{Name: "engine", Usage: "run the code with `ENGINE`, vm or yaegi. A namespace keeps the engine of its first cell (default for new ones: vm). FARM_ENGINE changes that default", Value: EngineSetter(to)}
 }
 
-// EngineSetter stores the name that the API uses for an engine.
+// EngineSetter returns the setter of a flag that selects an engine. It stores the name that the API
+// uses for that engine.
 func EngineSetter(to *string) cmdline.Setter {
 	return func(text string) error {
-		switch text {
-		case "vm":
+		if text == "vm" {
 			text = namespace.EngineVM
-		case "", namespace.EngineVM, namespace.EngineYaegi:
-		default:
+		}
+		if text != "" && text != namespace.EngineVM && text != namespace.EngineYaegi {
 			return errors.New("is unknown: the engines are vm and yaegi")
 		}
 		*to = text
@@ -124,26 +125,26 @@ func (s Source) CheckIn(ctx context.Context, conn *connect.Connection, ns string
 // call and fold, unless their names are empty. The error is the refusal in the words of the
 // command.
 func (s Source) CheckProgram(call, fold string) (jobcode.Report, error) {
-	q := &api.CheckCode{Source: s.Text, Engine: s.Engine, Call: call, FoldCall: fold}
+	request := &api.CheckCode{Source: s.Text, Engine: s.Engine, Call: call, FoldCall: fold}
 	if call != "" { // the calls are private tasks, whereas a fold can have an existing namespace
-		q.Engine = assist.EngineIn(nil, s.Engine)
+		request.Engine = assist.EngineIn(nil, s.Engine)
 	}
-	report := jobcode.Check(q)
+	report := jobcode.Check(request)
 	return report, s.Refusal(report.Refusal)
 }
 
 // Refusal returns the error of the command for a finding that refuses a job, and nil for nil.
-func (s Source) Refusal(f *api.Finding) error {
+func (s Source) Refusal(finding *api.Finding) error {
 	switch {
-	case f == nil:
+	case finding == nil:
 		return nil
-	case warning.IsTaskError(f.Code):
-		return &tasks.TaskError{Kind: f.Code, Message: f.Message}
-	case f.Code == warning.NoFunction:
-		return usage.Errorf("%s declares no function %s that can be called", s.Name, f.Function)
-	case f.Code == warning.TakesContext:
+	case warning.IsTaskError(finding.Code):
+		return &tasks.TaskError{Kind: finding.Code, Message: finding.Message}
+	case finding.Code == warning.NoFunction:
+		return usage.Errorf("%s declares no function %s that can be called", s.Name, finding.Function)
+	case finding.Code == warning.TakesContext:
 		return usage.Errorf("%s takes a context.Context, which farm gives only to programs, and %s is a cell: "+
-			"remove the parameter, or name the folder of the package instead of the file (see docs/programs.md)", f.Function, s.Name)
+			"remove the parameter, or name the folder of the package instead of the file (see docs/programs.md)", finding.Function, s.Name)
 	}
-	return usage.Errorf("map: %s", f.Message)
+	return usage.Errorf("map: %s", finding.Message)
 }

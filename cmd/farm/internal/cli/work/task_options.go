@@ -23,14 +23,15 @@ import (
 	"farm/tasks"
 )
 
-// TaskOptions describe a task for "farm submit" and "farm cron add".
+// TaskOptions describe a task for "farm submit" and "farm cron add". A command fills them with
+// Flags, and then calls Validate, LoadTask and, once it has a connection, Build.
 type TaskOptions struct {
 	Task    tasks.Task
-	File    string // path of the source or of a program's folder, or "-" for standard input
-	Code    string // source itself, instead of file
-	HasCode bool   // whether code is set. It can be empty
-	input   string // input of a handler: JSON, or "-" for standard input
-	files   []string
+	File    string   // path of the source or of a program's folder, or "-" for standard input
+	Code    string   // source itself, instead of File
+	HasCode bool     // whether Code is set, which can be empty
+	input   string   // input of a handler or method: JSON, or "-" for standard input
+	files   []string // values of --file
 
 	build  tasks.BuildOptions
 	folder *Folder // set by LoadTask for a program
@@ -52,7 +53,7 @@ func (o *TaskOptions) Kind() kinds.Name {
 	case IsFolder(o.File), o.callsDeployment():
 		return kinds.Program
 	}
-	return kinds.Of("", o.Task.Handler).Name
+	return kinds.Of("", o.Task.Handler).Name // a handler, or else a cell
 }
 
 // callsDeployment reports whether the task calls a method without bringing its program.
@@ -131,8 +132,7 @@ func uniqueWhileFlag(to *tasks.Unique) cli.Flag {
 		Value: cmdline.Setter(func(text string) error {
 			to.While, to.For = "", 0
 			switch while := tasks.While(text); while {
-			case "":
-			case tasks.WhileQueued, tasks.WhileRunning:
+			case "", tasks.WhileQueued, tasks.WhileRunning:
 				to.While = while
 			default:
 				d, err := taskopts.ParseDuration(text)
@@ -147,7 +147,8 @@ func uniqueWhileFlag(to *tasks.Unique) cli.Flag {
 
 // Validate checks the options without a farm. verb is the command for messages.
 func (o *TaskOptions) Validate(verb string) error {
-	t, hasCode := &o.Task, o.HasCode || o.File != ""
+	t := &o.Task
+	hasCode := o.HasCode || o.File != ""
 	if err := o.checkKind(verb); err != nil {
 		return err
 	}
@@ -177,7 +178,7 @@ func (o *TaskOptions) Validate(verb string) error {
 // checkKind refuses the options that the kind of the task lacks.
 func (o *TaskOptions) checkKind(verb string) error {
 	t, kind := &o.Task, o.Kind()
-	inFolder := kind == kinds.Program || kind == kinds.Command
+	hasOwnProcess := kind == kinds.Program || kind == kinds.Command
 	switch {
 	case kind == kinds.Command && (o.HasCode || t.Handler != ""):
 		return usage.Errorf("%s: give a command after --, or -c or --handler, not both", verb)
@@ -188,13 +189,13 @@ func (o *TaskOptions) checkKind(verb string) error {
 	case t.Call != "": // a valid call of a method, to which the other rules do not apply
 	case kind == kinds.Program && t.Namespace != "":
 		return usage.Errorf("%s: the function main has no --ns: name a method with --call TYPE.METHOD (docs/methods.md)", verb)
-	case inFolder && (t.Namespace != "" || t.Engine != ""):
+	case hasOwnProcess && (t.Namespace != "" || t.Engine != ""):
 		return usage.Errorf("%s: a %s runs in a process of its own: it has no --ns and no --engine", verb, kind)
 	case kind != kinds.Program && t.Argv != nil:
 		return usage.Errorf("%s: arguments after -- are for the function main of a program; use --arg, or %s", verb, ProgramAdvice)
 	case kind != kinds.Program && len(o.build.Tags)+len(o.build.Archs) > 0:
 		return usage.Errorf("%s: --tags and --arch are not for a %s; %s", verb, kind, ProgramAdvice)
-	case !inFolder && (t.KeepFiles || t.KeepFailedFiles || len(t.Grants) > 0):
+	case !hasOwnProcess && (t.KeepFiles || t.KeepFailedFiles || len(t.Grants) > 0):
 		return usage.Errorf("%s: --out-dir, --keep-files and --use are not for a %s; %s", verb, kind, ProgramAdvice)
 	}
 	return nil
@@ -204,9 +205,11 @@ func (o *TaskOptions) checkKind(verb string) error {
 // a command.
 func (o *TaskOptions) Build(ctx context.Context, streams *console.Streams, conn *connect.Connection) (err error) {
 	t := &o.Task
-	// No warning for a deployed call: if it waits, the farm says why.
-	if err := CheckLocalFarm(ctx, conn, o.Kind()); err != nil || o.callsDeployment() {
+	if err := CheckLocalFarm(ctx, conn, o.Kind()); err != nil {
 		return err
+	}
+	if o.callsDeployment() { // it needs no warning: if the call waits, the farm says why
+		return nil
 	}
 	if o.folder != nil {
 		if t.Program, err = o.folder.Build(ctx, streams, conn); err != nil {
@@ -227,7 +230,7 @@ func LoadTask(ctx context.Context, streams *console.Streams, o *TaskOptions) (sr
 	t := &o.Task
 	switch kind := o.Kind(); kind {
 	case kinds.Handler:
-		t.Input, err = handlerInput(ctx, streams, o.input)
+		t.Input, err = readJSONInput(ctx, streams, o.input)
 		return Source{Name: kinds.Of("", t.Handler).Title(t.Handler)}, err
 	case kinds.Program, kinds.Command:
 		if t.Shared, err = SharedFiles(o.files); err == nil && kind == kinds.Program {
@@ -239,7 +242,14 @@ func LoadTask(ctx context.Context, streams *console.Streams, o *TaskOptions) (sr
 		}
 		return Source{Name: string(kind)}, err
 	default:
+		return o.loadCell(streams)
 	}
+}
+
+// loadCell reads the files and the source of a cell, and checks the source unless the cell has a
+// namespace.
+func (o *TaskOptions) loadCell(streams *console.Streams) (src Source, err error) {
+	t := &o.Task
 	if t.Files, err = ReadFiles(o.files); err != nil {
 		return src, err
 	}
@@ -269,20 +279,19 @@ func (o *TaskOptions) loadProgram(ctx context.Context, streams *console.Streams)
 			return err
 		}
 	}
-	input, err := handlerInput(ctx, streams, o.input)
+	input, err := readJSONInput(ctx, streams, o.input)
 	if input != nil {
 		o.Task.Inputs = []json.RawMessage{input}
 	}
 	return err
 }
 
-// handlerInput returns the value of --json-input, or the JSON value on standard input.
-func handlerInput(ctx context.Context, streams *console.Streams, flag string) (json.RawMessage, error) {
-	switch flag {
-	case "":
+// readJSONInput returns the value of --json-input, or the JSON value on standard input.
+func readJSONInput(ctx context.Context, streams *console.Streams, flag string) (json.RawMessage, error) {
+	if flag == "" {
 		return nil, nil
-	case "-": // read below
-	default:
+	}
+	if flag != "-" {
 		return json.RawMessage(flag), nil
 	}
 	in := datafile.Reader{Streams: streams, Paths: []string{records.Stdin}}

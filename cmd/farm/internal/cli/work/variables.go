@@ -17,10 +17,14 @@ import (
 	"farm/internal/command/shell"
 )
 
+// A command on a worker lacks most of the user's environment variables. VariableCheck searches a
+// command line, its scripts and its inputs for such variables, and warns of them. Surroundings
+// decides which variables the runs do get.
+
 // Surroundings describes where a command runs.
 type Surroundings struct {
 	Env  map[string]string // the variables of --env
-	Here bool
+	Here bool              // --here: the command runs in the folder of the user
 	// Shell and Bash are as in tasks.Task.
 	Shell, Bash bool
 	// OwnWorkers means that all workers have the environment of this process.
@@ -29,7 +33,7 @@ type Surroundings struct {
 	// environment of this process.
 	Slurm         bool
 	OwnAllocation bool // each run has an allocation to itself
-	Reuse         bool
+	Reuse         bool // --reuse: an input can get the result of an earlier run
 	IsAwaited     bool // the user waits, and sees each failure
 }
 
@@ -50,7 +54,9 @@ func (s Surroundings) provides(name string) bool {
 		return true
 	case s.Bash && slices.Contains(setByBash, name):
 		return true
-	case s.Slurm && strings.HasPrefix(name, "SLURM"), s.isBatch() && !s.Reuse && !strings.HasPrefix(name, "FARM_"):
+	case s.Slurm && strings.HasPrefix(name, "SLURM"):
+		return true
+	case s.isBatch() && !s.Reuse && !strings.HasPrefix(name, "FARM_"):
 		return true
 	case s.Here:
 		return slices.Contains(here.Variables(), name)
@@ -75,26 +81,28 @@ const (
 // If the user waits for the work, the check skips the variables that a shell on the command line
 // certainly reads. The worker refuses to start without these, so the user sees that error instead.
 type VariableCheck struct {
-	streams *console.Streams
-	place   Surroundings
+	streams      *console.Streams
+	surroundings Surroundings
 
-	mu          sync.Mutex
-	told, tried map[string]bool // the variables that had a warning; the words tried as scripts
-	followed    map[string]bool // the paths that followScripts has tried
-	ofInputs    bool            // the command line has been checked, so further words come from inputs
+	mu            sync.Mutex
+	warned        map[string]bool // the variables that need no further warning
+	triedWords    map[string]bool // the words that checkScript has tried
+	followedPaths map[string]bool // the paths that followScripts has tried
+	checksInputs  bool            // the command line has been checked, so further words come from inputs
 }
 
 // WarnOfVariables checks a command line and the scripts that it names. The result can check the
 // inputs of that command.
 func WarnOfVariables(streams *console.Streams, command []string, s Surroundings) *VariableCheck {
-	c := &VariableCheck{streams: streams, place: s, told: map[string]bool{}, tried: map[string]bool{}, followed: map[string]bool{}}
+	c := &VariableCheck{streams: streams, surroundings: s, warned: map[string]bool{}, triedWords: map[string]bool{}, followedPaths: map[string]bool{}}
 	if s.IsAwaited && !s.isBatch() {
+		// The worker reports these variables itself.
 		for _, name := range (shell.Line{Command: command, Shell: s.Shell, Bash: s.Bash, Env: s.Env}).Exported() {
-			c.told[name] = true
+			c.warned[name] = true
 		}
 	}
 	c.check("the command", command...)
-	c.ofInputs = true
+	c.checksInputs = true
 	return c
 }
 
@@ -118,10 +126,12 @@ func (c *VariableCheck) Input(input json.RawMessage) {
 	}
 }
 
+// check warns of the variables in some arguments, and in the scripts that their words may name.
+// source describes the arguments in messages.
 func (c *VariableCheck) check(source string, args ...string) {
 	line := strings.Join(args, " ")
 	c.warn(source, namedVariables(line))
-	if len(c.tried) >= maxScriptWords {
+	if len(c.triedWords) >= maxScriptWords {
 		return
 	}
 	words := slices.Clone(args)
@@ -132,28 +142,30 @@ func (c *VariableCheck) check(source string, args ...string) {
 		}
 	}
 	for _, word := range words {
-		if !c.tried[word] && len(c.tried) < maxScriptWords {
-			c.tried[word] = true
+		if !c.triedWords[word] && len(c.triedWords) < maxScriptWords {
+			c.triedWords[word] = true
 			c.checkScript(word)
 		}
 	}
 }
 
+// warn warns of the mentioned names that are set in the user's environment, and that the runs lack.
 func (c *VariableCheck) warn(source string, mentioned []string) {
 	var names []string
 	for _, name := range mentioned {
-		if os.Getenv(name) != "" && !c.told[name] && !c.place.provides(name) {
-			names, c.told[name] = append(names, name), true
+		if os.Getenv(name) != "" && !c.warned[name] && !c.surroundings.provides(name) {
+			names = append(names, name)
+			c.warned[name] = true
 		}
 	}
 	if len(names) > 0 {
 		format := "%s names your %s %s, which farm does not send; if the runs need your value, add --env %s"
-		if c.place.isBatch() && c.place.Reuse {
+		if c.surroundings.isBatch() && c.surroundings.Reuse {
 			format = "warning: %s names your %s %s, which --reuse does not compare; add --env %s"
 		}
 		c.streams.Message(format, source, present.Noun(len(names), "variable"), strings.Join(names, ", "), strings.Join(names, " --env "))
 	}
-	if c.place.Slurm {
+	if c.surroundings.Slurm {
 		c.warnOfAllocation(source, mentioned)
 	}
 }
@@ -165,13 +177,18 @@ func (c *VariableCheck) checkScript(word string) {
 		path, _ = exec.LookPath(path) // readScript refuses an empty path
 	}
 	text := readScript(path)
-	if c.ofInputs && !strings.HasPrefix(text, "#!") && !strings.Contains(text, "$") { // most such files are data
+	if c.checksInputs && !looksLikeScript(text) {
 		return
 	}
 	c.warn(strconv.Quote(word), variablesOfScript(text))
-	if c.place.isBatch() && text != "" {
+	if c.surroundings.isBatch() && text != "" {
 		c.followScripts(path, text)
 	}
+}
+
+// looksLikeScript reports whether a text can be a script. Most other text files are data.
+func looksLikeScript(text string) bool {
+	return strings.HasPrefix(text, "#!") || strings.Contains(text, "$")
 }
 
 // readScript returns the content of a small text file, or "".
@@ -202,13 +219,14 @@ var variableName = sync.OnceValue(func() *regexp.Regexp { return regexp.MustComp
 // namedVariables returns the words of a line that can read a variable in some language, as in
 // $NAME, $((NAME+1)), printenv NAME and os.environ["NAME"].
 func namedVariables(line string) (names []string) {
-	for _, at := range variableName().FindAllStringIndex(line, -1) {
-		before, name, after := line[:at[0]], line[at[0]:at[1]], line[at[1]:]
-		isExpanded := strings.HasSuffix(strings.TrimRight(before, "{#!"), "$")
+	for _, span := range variableName().FindAllStringIndex(line, -1) {
+		before, name, after := line[:span[0]], line[span[0]:span[1]], line[span[1]:]
+		isExpanded := strings.HasSuffix(strings.TrimRight(before, "{#!"), "$") // also ${NAME}, ${#NAME} and ${!NAME}
 		isAssigned := strings.HasPrefix(after, "=") && !strings.HasPrefix(after, "==")
 		isOption := strings.HasSuffix(before, " -") || strings.HasSuffix(before, " --")
+		// {NAME} is a column of the input, except in the $ENV{NAME} of Perl.
 		isColumn := strings.HasSuffix(before, "{") && !strings.HasSuffix(before, "ENV{") && strings.HasPrefix(after, "}")
-		isSignal := name == "TERM"
+		isSignal := name == "TERM" // as in "trap … TERM"
 		hasOtherMeaning := isAssigned || isOption || isColumn || isSignal
 		if isExpanded || !hasOtherMeaning {
 			names = append(names, name)

@@ -15,14 +15,14 @@ import (
 
 // WarnOfEnvironment tells the user if the PATH of this process finds an interpreter of the command
 // in a virtual environment, because the workers search their own PATH. It is no error, since they
-// may have such an environment too.
+// may have such an environment too. isScript means that a shell runs the command.
 func WarnOfEnvironment(streams *console.Streams, command []string, isScript bool) {
 	line := argv.Quote(command)
 	if isScript {
 		line = argv.Script(command)
 	}
-	for _, p := range shell.Programs(line) {
-		name := p.Name
+	for _, program := range shell.Programs(line) {
+		name := program.Name
 		if strings.Contains(name, "/") {
 			name = searchedInterpreter(name)
 		}
@@ -48,7 +48,8 @@ func searchedInterpreter(path string) string {
 	start, _ := io.ReadAll(io.LimitReader(file, lineBytes)) // the submission reports a file that cannot be read
 	line, _, _ := strings.Cut(string(start), "\n")
 	line, isScript := strings.CutPrefix(line, "#!")
-	words := slices.DeleteFunc(strings.Fields(line), func(word string) bool { return word[0] == '-' })
+	isOption := func(word string) bool { return word[0] == '-' } // as in "env -S"
+	words := slices.DeleteFunc(strings.Fields(line), isOption)
 	if !isScript || len(words) < 2 || !strings.HasSuffix(words[0], "/env") {
 		return ""
 	}

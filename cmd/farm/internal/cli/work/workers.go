@@ -29,11 +29,11 @@ func WarnOfWorkers(ctx context.Context, streams *console.Streams, conn *connect.
 		return
 	}
 	// The submission itself reports a farm that does not answer, or that is too old.
-	s, err := conn.Status(ctx)
+	status, err := conn.Status(ctx)
 	if err != nil {
 		return
 	}
-	if text := n.lacking(s.Workers); text != "" {
+	if text := n.unmetWarning(status.Workers); text != "" {
 		streams.Message("%s", text)
 	}
 }
@@ -45,22 +45,22 @@ func CheckLocalFarm(ctx context.Context, conn *connect.Connection, kind kinds.Na
 	if lack == nil {
 		return nil
 	}
-	s, err := conn.Status(ctx)
+	status, err := conn.Status(ctx)
 	if err != nil {
 		return err
 	}
-	if slices.ContainsFunc(s.Workers, func(w tasks.WorkerStatus) bool { return slices.Contains(w.Allows, string(kind)) }) {
+	if slices.ContainsFunc(status.Workers, func(w tasks.WorkerStatus) bool { return slices.Contains(w.Allows, string(kind)) }) {
 		return nil
 	}
 	return lack
 }
 
-// lacking narrows the workers down by one need after the other: the kind of work, the labels, the
-// architecture and the grants. It returns a warning for the need that leaves no worker, or "".
-func (n Needs) lacking(workers []tasks.WorkerStatus) string {
+// unmetWarning narrows the workers down by one need after the other: the kind of work, the labels,
+// the architecture and the grants. It returns a warning for the need that leaves no worker, or "".
+func (n Needs) unmetWarning(workers []tasks.WorkerStatus) string {
 	workers = slices.Clone(workers)
-	// none removes the workers that do not suit, and reports whether none is left.
-	none := func(suits func(tasks.WorkerStatus) bool) bool {
+	// leavesNone removes the workers that do not suit, and reports whether none is left.
+	leavesNone := func(suits func(tasks.WorkerStatus) bool) bool {
 		workers = slices.DeleteFunc(workers, func(w tasks.WorkerStatus) bool { return !suits(w) })
 		return len(workers) == 0
 	}
@@ -68,28 +68,31 @@ func (n Needs) lacking(workers []tasks.WorkerStatus) string {
 	labels := kinds.FormatLabels(n.Labels)
 	labelText := present.Noun(len(labels), "label") + " " + strings.Join(labels, ",")
 	hasLabels := func(w tasks.WorkerStatus) bool {
-		own := kinds.FormatLabels(w.Labels)
-		return !slices.ContainsFunc(labels, func(l string) bool { return !slices.Contains(own, l) })
+		offered := kinds.FormatLabels(w.Labels)
+		return !slices.ContainsFunc(labels, func(l string) bool { return !slices.Contains(offered, l) })
 	}
-	if none(func(w tasks.WorkerStatus) bool { return slices.Contains(w.Allows, string(n.Kind)) }) {
+	if leavesNone(func(w tasks.WorkerStatus) bool { return slices.Contains(w.Allows, string(n.Kind)) }) {
 		return fmt.Sprintf("no worker allows %s, %s; start one with --allow %[1]s", n.Kind.Plural(), waits)
 	}
-	if none(hasLabels) {
+	if leavesNone(hasLabels) {
 		return fmt.Sprintf("no worker that allows %s has the %s, %s; start one with --allow %[1]s --label %[4]s", n.Kind.Plural(), labelText, waits, strings.Join(labels, ","))
 	}
 	worker := "worker"
 	if len(labels) > 0 {
 		worker += " with the " + labelText
 	}
-	if arch := workers[0].Arch; n.Program != nil && none(func(w tasks.WorkerStatus) bool { return slices.Contains(n.Program.Archs(), w.Arch) }) {
-		return fmt.Sprintf("no %s has the architecture %s, %s; --arch %s builds for a present one", worker, strings.Join(n.Program.Archs(), " or "), waits, arch)
+	presentArch := workers[0].Arch
+	hasArch := func(w tasks.WorkerStatus) bool { return slices.Contains(n.Program.Archs(), w.Arch) }
+	if n.Program != nil && leavesNone(hasArch) {
+		return fmt.Sprintf("no %s has the architecture %s, %s; --arch %s builds for a present one", worker, strings.Join(n.Program.Archs(), " or "), waits, presentArch)
 	}
 	for _, grant := range n.Grants {
 		// A grant to write includes reading.
 		writing := strings.Replace(grant, string(kinds.Read)+":", string(kinds.Write)+":", 1)
-		if none(func(w tasks.WorkerStatus) bool {
+		hasGrant := func(w tasks.WorkerStatus) bool {
 			return slices.Contains(w.Grants, grant) || slices.Contains(w.Grants, writing)
-		}) {
+		}
+		if leavesNone(hasGrant) {
 			if grant != string(kinds.Network) {
 				grant += "=FOLDER"
 			}

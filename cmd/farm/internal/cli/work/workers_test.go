@@ -26,7 +26,7 @@ func TestWarningsOfWorkers(t *testing.T) {
 		{Needs{Kind: kinds.Program, Grants: []string{"read:other"}}, "--grant read:other=FOLDER"},
 		{Needs{Kind: kinds.Program, Grants: []string{"network", "read:data"}}, "no worker grants network and read:data"},
 	} {
-		if got := c.needs.lacking(workers); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
+		if got := c.needs.unmetWarning(workers); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
 			t.Errorf("%+v: %q, want %q", c.needs, got, c.want)
 		}
 	}
