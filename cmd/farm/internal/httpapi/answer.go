@@ -15,18 +15,18 @@ import (
 // writeJSON sends an answer. It writes nothing if it returns an error.
 func writeJSON(w http.ResponseWriter, status int, v any) error {
 	var large largeValues
-	body, err := plainjson.Marshal(large.takeFrom(v))
+	body, err := plainjson.Marshal(large.extractAll(v))
 	if err != nil {
 		return err
 	}
-	pieces := large.putInto(append(body, '\n'))
+	pieces := large.splice(append(body, '\n'))
 	size := 0
 	for _, piece := range pieces {
 		size += len(piece)
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Content-Length", strconv.Itoa(size))
-	allowTransfer(w)
+	renewWriteDeadline(w)
 	w.WriteHeader(status)
 	for _, piece := range pieces {
 		_, _ = w.Write(piece) // the client notices a short answer by its length
@@ -35,53 +35,55 @@ func writeJSON(w http.ResponseWriter, status int, v any) error {
 }
 
 // largeValues keeps the large results and variables of an answer away from encoding/json, which
-// would need four times their size.
+// would need four times their size. extractAll replaces them by a placeholder before the answer is
+// encoded, and splice puts them back afterwards.
 type largeValues struct {
-	mark   json.RawMessage // a random text that stands for each value
-	values [][]byte        // in the order of the answer
+	placeholder json.RawMessage // a random text that stands for each value
+	values      [][]byte        // in the order of the answer
 }
 
-// takeFrom returns a copy of an answer that has the mark in place of each large value.
-func (l *largeValues) takeFrom(answer any) any {
+// extractAll returns a copy of an answer that has the placeholder in place of each large value.
+func (l *largeValues) extractAll(answer any) any {
 	switch a := answer.(type) {
 	case view.VariableJSON:
-		l.take(&a.Value)
+		l.extract(&a.Value)
 		return a
 	case view.ReadJSON:
-		l.take(&a.Value)
+		l.extract(&a.Value)
 		return a
 	case view.TaskJSON:
-		l.take(&a.Value)
+		l.extract(&a.Value)
 		a.Results = slices.Clone(a.Results)
 		for i := range a.Results {
-			l.take(&a.Results[i])
+			l.extract(&a.Results[i])
 		}
 		return a
 	case ResultPage:
 		a.Results = slices.Clone(a.Results)
 		for i := range a.Results {
-			l.take(&a.Results[i].Value)
+			l.extract(&a.Results[i].Value)
 		}
 		return a
 	}
 	return answer
 }
 
-func (l *largeValues) take(value *json.RawMessage) {
-	if len(*value) <= directBytes || bytes.IndexByte(*value, '\n') >= 0 || !json.Valid(*value) {
+// extract replaces a value by the placeholder if the value is large and can be sent as it is.
+func (l *largeValues) extract(value *json.RawMessage) {
+	if len(*value) <= smallValueBytes || bytes.IndexByte(*value, '\n') >= 0 || !json.Valid(*value) {
 		return // encoding/json keeps the answer on one line, or reports the error
 	}
-	if l.mark == nil {
-		l.mark = strconv.AppendQuote(nil, rand.Text())
+	if l.placeholder == nil {
+		l.placeholder = strconv.AppendQuote(nil, rand.Text())
 	}
 	l.values = append(l.values, *value)
-	*value = l.mark
+	*value = l.placeholder
 }
 
-// putInto returns the pieces of an encoded answer, with the values in place of the marks.
-func (l *largeValues) putInto(rest []byte) (pieces [][]byte) {
+// splice returns the pieces of an encoded answer, with the values in place of the placeholders.
+func (l *largeValues) splice(rest []byte) (pieces [][]byte) {
 	for _, value := range l.values {
-		before, after, _ := bytes.Cut(rest, l.mark)
+		before, after, _ := bytes.Cut(rest, l.placeholder)
 		pieces = append(pieces, before, value)
 		rest = after
 	}

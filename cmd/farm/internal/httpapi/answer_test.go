@@ -12,7 +12,7 @@ import (
 )
 
 func TestAnswersWithLargeValues(t *testing.T) {
-	text := func(s string) json.RawMessage { return json.RawMessage(`"` + strings.Repeat(s, directBytes) + `"`) }
+	text := func(s string) json.RawMessage { return json.RawMessage(`"` + strings.Repeat(s, smallValueBytes) + `"`) }
 	for _, answer := range []any{
 		view.VariableJSON{Value: text("a")},
 		view.VariableJSON{Value: append(text("a"), '\n')},

@@ -16,9 +16,10 @@ const maxArrayGrowth = 16
 // isArray reports whether a body is a .npy file. No text begins in this way.
 func isArray(body []byte) bool { return bytes.HasPrefix(body, []byte(npy.Signature)) }
 
-// setArray sets a variable to the array in the body. id can be empty.
+// setArray sets the variable key to the array in the body. id comes from requestID, and can be
+// empty.
 func (c *call) setArray(ns *tasks.Namespace, id, key string) error {
-	array, err := npy.Read(bytes.NewReader(c.body), directBytes+maxArrayGrowth*int64(len(c.body)))
+	array, err := npy.Read(bytes.NewReader(c.body), smallValueBytes+maxArrayGrowth*int64(len(c.body)))
 	switch {
 	case errors.Is(err, npy.ErrLimit):
 		return refuse(http.StatusRequestEntityTooLarge, "the body of %d bytes is cut off, or has too many rows for its size: %v", len(c.body), err)

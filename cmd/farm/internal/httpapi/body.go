@@ -18,8 +18,9 @@ import (
 // it. So a slow sender holds nothing that others need.
 
 const (
-	// directBytes is the greatest size of a body that is read straight into memory.
-	directBytes = 32 << 10
+	// smallValueBytes is the greatest size of a body that is read straight into memory, and of a
+	// result that needs no memory from a budget.
+	smallValueBytes = 32 << 10
 	// memoryPerByte is the memory that one byte of a body can need until the farm has its work. A
 	// list of tiny elements needs the most.
 	memoryPerByte = 48
@@ -30,7 +31,7 @@ const (
 // spool is a temporary file.
 type spool struct {
 	*os.File
-	named bool // the system could not remove the file while it is open
+	needsRemove bool // the system could not remove the file while it is open
 }
 
 func newSpool() (*spool, error) {
@@ -38,29 +39,30 @@ func newSpool() (*spool, error) {
 	if err != nil {
 		return nil, spoolError(err)
 	}
-	return &spool{f, os.Remove(f.Name()) != nil}, nil
+	removeErr := os.Remove(f.Name()) // the open file stays usable, and a crash leaves nothing behind
+	return &spool{File: f, needsRemove: removeErr != nil}, nil
 }
 
 func spoolError(err error) error { return fmt.Errorf("the node cannot keep the request: %w", err) }
 
 func (s *spool) remove() {
 	_ = s.Close() // nobody needs its content
-	if s.named {
+	if s.needsRemove {
 		_ = os.Remove(s.Name())
 	}
 }
 
 // requestBody is the body of a request, and remembers how it has ended.
 type requestBody struct {
-	from  io.Reader
-	whole bool
-	err   error // of the connection
+	from   io.Reader
+	sawEOF bool
+	err    error // of the connection
 }
 
 func (b *requestBody) Read(p []byte) (int, error) {
 	n, err := b.from.Read(p)
 	if errors.Is(err, io.EOF) {
-		b.whole = true
+		b.sawEOF = true
 	} else if err != nil {
 		b.err = err
 	}
@@ -81,20 +83,20 @@ func (c *call) receiveBody(rt route) error {
 	if rt.body == bodyOrArchive && isArchive(c.r) {
 		return nil
 	}
-	head, err := io.ReadAll(io.LimitReader(c.source, directBytes+1))
+	head, err := io.ReadAll(io.LimitReader(c.source, smallValueBytes+1))
 	if err != nil {
 		return bodyError(err)
 	}
-	small := len(head) <= directBytes
+	small := len(head) <= smallValueBytes
 	if rt.body == noBody {
-		c.endReading()
+		c.clearReadDeadline()
 		if !small {
 			return badRequest("this route takes no body")
 		}
-		return checkUnusedBody(withoutMark(head), rt.parameters)
+		return checkUnusedBody(trimBOM(head), rt.parameters)
 	}
 	if small {
-		return c.load(bytes.NewReader(head), int64(len(head)), 0)
+		return c.loadBody(bytes.NewReader(head), int64(len(head)), 0)
 	}
 	return c.receiveLarge(io.MultiReader(bytes.NewReader(head), c.source))
 }
@@ -114,20 +116,21 @@ func checkUnusedBody(body []byte, parameters []string) error {
 	return nil
 }
 
+// receiveLarge sets c.body by way of a temporary file.
 func (c *call) receiveLarge(body io.Reader) error {
-	s, err := newSpool()
+	file, err := newSpool()
 	if err != nil {
 		return c.receiveInMemory(body)
 	}
-	defer s.remove()
-	size, err := io.Copy(s, body)
+	defer file.remove()
+	size, err := io.Copy(file, body)
 	switch {
 	case c.source.err != nil:
 		return bodyError(c.source.err)
 	case err != nil:
 		return spoolError(err)
 	}
-	return c.load(io.NewSectionReader(s, 0, size), size, 0)
+	return c.loadBody(io.NewSectionReader(file, 0, size), size, 0)
 }
 
 // receiveInMemory is receiveLarge for a node without a temporary folder. It must reserve the memory
@@ -137,22 +140,22 @@ func (c *call) receiveInMemory(body io.Reader) error {
 	if c.r.ContentLength > 0 {
 		memory = min(c.r.ContentLength, MaxRequestMemory) * memoryPerByte
 	}
-	if err := c.reserve(memory); err != nil {
+	if err := c.reserveBody(memory); err != nil {
 		return err
 	}
 	content, err := io.ReadAll(body)
 	if err != nil {
 		return bodyError(err)
 	}
-	c.endReading()
+	c.clearReadDeadline()
 	return c.setBody(content)
 }
 
-// load reserves memory for a body that has arrived, and sets c.body. extraMemory is further memory
-// that the request needs, in bytes.
-func (c *call) load(body io.Reader, size, extraMemory int64) error {
-	c.endReading()
-	if err := c.reserve(size*memoryPerByte + extraMemory); err != nil {
+// loadBody reserves memory for a body that has arrived, and sets c.body. extraMemory is further
+// memory that the request needs, in bytes.
+func (c *call) loadBody(body io.Reader, size, extraMemory int64) error {
+	c.clearReadDeadline()
+	if err := c.reserveBody(size*memoryPerByte + extraMemory); err != nil {
 		return err
 	}
 	content := make([]byte, size)
@@ -163,7 +166,7 @@ func (c *call) load(body io.Reader, size, extraMemory int64) error {
 }
 
 func (c *call) setBody(content []byte) error {
-	c.body = withoutMark(content)
+	c.body = trimBOM(content)
 	isBinary := c.takesArray && isArray(c.body)
 	if !isBinary && !utf8.Valid(c.body) {
 		return badRequest("the body is not UTF-8")
@@ -171,51 +174,51 @@ func (c *call) setBody(content []byte) error {
 	return nil
 }
 
-// withoutMark removes the byte order mark of a text.
-func withoutMark(text []byte) []byte { return bytes.TrimPrefix(text, []byte("\uFEFF")) }
+// trimBOM removes the byte order mark of a text.
+func trimBOM(text []byte) []byte { return bytes.TrimPrefix(text, []byte("\uFEFF")) }
 
-// endReading removes the deadline of a whole body, because the server would otherwise end a request
-// that waits.
-func (c *call) endReading() {
-	if c.source.whole {
+// clearReadDeadline removes the read deadline if the whole body has arrived, because the server
+// would otherwise end a request that waits.
+func (c *call) clearReadDeadline() {
+	if c.source.sawEOF {
 		_ = http.NewResponseController(c.w).SetReadDeadline(time.Time{}) // a server without deadlines returns an error
 	}
 }
 
-// reserve waits for memory, which the request keeps until dropBody. A request that has arrived
+// reserveBody waits for memory, which the request keeps until dropBody. A request that has arrived
 // whole takes effect even if its sender leaves meanwhile.
-func (c *call) reserve(memory int64) error {
-	b := c.budgets.memory
-	if memory <= smallRequest {
-		b = c.budgets.smallMemory
+func (c *call) reserveBody(memory int64) error {
+	budget := c.budgets.memory
+	if memory <= smallRequestMemory {
+		budget = c.budgets.smallMemory
 	}
-	release, err := b.take(context.WithoutCancel(c.r.Context()), c.token, memory)
+	release, err := budget.take(context.WithoutCancel(c.r.Context()), c.token, memory)
 	if err != nil {
 		return err
 	}
-	c.releaseMemory = release
+	c.releaseBody = release
 	return nil
 }
 
 // dropBody gives the memory of the body back. The route must not use the decoded values afterwards.
 func (c *call) dropBody() {
 	c.body = nil
-	if c.releaseMemory != nil {
-		c.releaseMemory()
+	if c.releaseBody != nil {
+		c.releaseBody()
 	}
 }
 
 // refuseRequest answers with an error. It then discards the rest of the body, because many clients
 // read the answer only when they have sent all of it.
 func refuseRequest(w http.ResponseWriter, r *http.Request, body *requestBody, err error) {
-	if r.ContentLength == 0 || body.whole || body.err != nil {
+	if r.ContentLength == 0 || body.sawEOF || body.err != nil {
 		writeError(w, err)
 		return
 	}
 	w.Header().Set("Connection", "close") // the server then sends the answer without waiting for the body
 	writeError(w, err)
 	control := http.NewResponseController(w)
-	if control.Flush() == nil && control.SetReadDeadline(time.Now().Add(transferTime)) == nil {
+	if control.Flush() == nil && control.SetReadDeadline(time.Now().Add(transferTimeout)) == nil {
 		_, _ = io.CopyN(io.Discard, body, maxDiscarded) // the answer is on its way
 	}
 }

@@ -9,17 +9,17 @@ import (
 	"farm/internal/base/memory"
 )
 
-// A request reserves its share before using it. One token gets at most half of each budget, so
-// neither its slow nor its large requests hold up other tokens. A body costs no memory from a
-// budget until it has arrived.
+// Budgets limit the memory that requests use, and the number of expensive requests that run at the
+// same time. A request takes from a budget before it uses the resource. One token gets at most half
+// of each budget, so neither its slow nor its large requests hold up other tokens.
 
 // The budgets of a node.
 const (
 	// MaxRequestMemory is the memory for the large requests that a node decodes and hands to the
 	// farm.
 	MaxRequestMemory = 384 << 20
-	// MaxSmallRequestMemory is the memory for the requests that need at most smallRequest, so that
-	// they never wait behind a large one.
+	// MaxSmallRequestMemory is the memory for the requests that need at most smallRequestMemory, so
+	// that they never wait behind a large one.
 	MaxSmallRequestMemory = 128 << 20
 	// MaxTransfers is the number of archives that a node receives at the same time, and the number
 	// of archives, tables and arrays that it sends.
@@ -27,8 +27,8 @@ const (
 	// MaxReaders is the number of variables and pages of results that a node holds for answers at
 	// the same time.
 	MaxReaders = 8
-	// MaxLookups is the number of tasks and of pages of lists that it holds for answers at the same
-	// time.
+	// MaxLookups is the number of tasks and of pages of lists that a node holds for answers at the
+	// same time.
 	MaxLookups = 32
 	// MaxResultMemory is the memory for the results of tasks that are on their way.
 	MaxResultMemory = 384 << 20
@@ -39,33 +39,35 @@ const (
 	// smallMemoryParts for small requests.
 	memoryParts, smallMemoryParts = 4, 16
 
-	smallRequest = 2 << 20 // bytes of memory up to which a request is small
+	smallRequestMemory = 2 << 20 // bytes of memory up to which a request is small
 	// memoryPerResultByte is the number of copies of a result between its chunks and the answer.
 	memoryPerResultByte = 5
 )
 
 // budgets are shared by all requests.
 type budgets struct {
-	memory, smallMemory, uploads, downloads, readers, lookups, results, values *namedBudget
+	memory, smallMemory                  *namedBudget // bytes for the bodies of requests
+	results, values                      *namedBudget // bytes for answers
+	uploads, downloads, readers, lookups *namedBudget // numbers of requests
 }
 
 func newBudgets() *budgets {
-	part := memory.PartOfLimit(memoryParts)
+	maxMemory := memory.PartOfLimit(memoryParts)
 	return &budgets{
-		memory:      newNamedBudget(min(MaxRequestMemory, part), "memory for large requests"),
+		memory:      newNamedBudget(min(MaxRequestMemory, maxMemory), "memory for large requests"),
 		smallMemory: newNamedBudget(min(MaxSmallRequestMemory, memory.PartOfLimit(smallMemoryParts)), "memory for small requests"),
 		uploads:     newNamedBudget(MaxTransfers, "room to receive archives"),
 		downloads:   newNamedBudget(MaxTransfers, "room to send files"),
 		readers:     newNamedBudget(MaxReaders, "room to read variables and results"),
 		lookups:     newNamedBudget(MaxLookups, "room to read tasks and lists"),
-		results:     newNamedBudget(min(MaxResultMemory, part), "memory for the results of tasks"),
-		values:      newNamedBudget(part, "memory for variables and pages of results"),
+		results:     newNamedBudget(min(MaxResultMemory, maxMemory), "memory for the results of tasks"),
+		values:      newNamedBudget(maxMemory, "memory for variables and pages of results"),
 	}
 }
 
 // namedBudget is a budget with a name for errors.
 type namedBudget struct {
-	what   string
+	name   string
 	budget *memory.Budget[tokenKey]
 }
 
@@ -75,15 +77,15 @@ func newNamedBudget(size int64, what string) *namedBudget {
 
 // take waits until a token can have an amount of the budget. A larger amount than the token's share
 // counts as that share. release can be called repeatedly.
-func (r *namedBudget) take(ctx context.Context, token tokenKey, amount int64) (release func(), err error) {
+func (b *namedBudget) take(ctx context.Context, token tokenKey, amount int64) (release func(), err error) {
 	ctx, cancel := context.WithTimeout(ctx, MaxBudgetWait)
 	defer cancel()
-	release, err = r.budget.Take(ctx, token, amount)
+	release, err = b.budget.Take(ctx, token, amount)
 	switch {
 	case errors.Is(err, memory.ErrShareUsed):
-		return nil, refuse(http.StatusServiceUnavailable, "other requests of this token use its share of the node's %s; try again, or use another node", r.what)
+		return nil, refuse(http.StatusServiceUnavailable, "other requests of this token use its share of the node's %s; try again, or use another node", b.name)
 	case err != nil:
-		return nil, refuse(http.StatusServiceUnavailable, "other requests use the node's %s; try again, or use another node", r.what)
+		return nil, refuse(http.StatusServiceUnavailable, "other requests use the node's %s; try again, or use another node", b.name)
 	}
 	return release, nil
 }
@@ -94,16 +96,19 @@ func (c *call) reserveResult(size int64) error { return c.reserveAnswer(c.budget
 // reserveValue is reserveResult for a variable, or for a result in a page.
 func (c *call) reserveValue(size int64) error { return c.reserveAnswer(c.budgets.values, size) }
 
-func (c *call) reserveAnswer(b *namedBudget, size int64) error {
-	if size <= directBytes {
+// reserveAnswer replaces the request's reservation for its answer by one for a value of size bytes.
+// A small value needs none.
+func (c *call) reserveAnswer(budget *namedBudget, size int64) error {
+	if size <= smallValueBytes {
 		return nil
 	}
 	c.dropResult()
-	release, err := b.take(c.r.Context(), c.token, size*memoryPerResultByte)
+	release, err := budget.take(c.r.Context(), c.token, size*memoryPerResultByte)
 	c.releaseResult = release
 	return err
 }
 
+// dropResult gives the memory of reserveAnswer back.
 func (c *call) dropResult() {
 	if c.releaseResult != nil {
 		c.releaseResult()

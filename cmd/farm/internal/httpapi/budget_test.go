@@ -78,11 +78,11 @@ func lastStatus(t *testing.T, conn net.Conn) int {
 func testSlowSenders(t *testing.T, u user) {
 	slow := u.withToken(tasks.RoleRun)
 	for range MaxTransfers + 1 {
-		slow.begin("POST tasks", 4<<20, strings.Repeat(" ", 2*directBytes))
+		slow.begin("POST tasks", 4<<20, strings.Repeat(" ", 2*smallValueBytes))
 		slow.archives().begin("POST jobs", 4<<20, pack(t, "a", "1")[:512])
 	}
 	slow.send("POST tasks", cell("1")+strings.Repeat(" ", 3<<20), 201)
-	u.archives().send("POST jobs", pack(t, startName, `{"handler":"absent","inputs":[1]}`), 201)
+	u.archives().send("POST jobs", pack(t, jobStartName, `{"handler":"absent","inputs":[1]}`), 201)
 }
 
 func testLargeBodies(t *testing.T, u user) {
@@ -95,9 +95,9 @@ func testLargeBodies(t *testing.T, u user) {
 	}
 	u.send("POST tasks", padded, 201)
 	job := `{"handler":"absent","inputs":[ {"a" : [1, "],\""]} ]}`
-	u.archives().send("POST jobs", pack(t, startName, job+strings.Repeat(" ", MaxStartBytes-len(job))), 201, `"inputs":1`)
-	u.archives().send("POST jobs", pack(t, startName, job+strings.Repeat(" ", MaxStartBytes)), 413, "job.json has")
-	u.archives().send("POST jobs", pack(t, startName, `{"command":[""`+strings.Repeat(`,""`, MaxElements)+`]}`), 413, "elements")
+	u.archives().send("POST jobs", pack(t, jobStartName, job+strings.Repeat(" ", MaxStartBytes-len(job))), 201, `"inputs":1`)
+	u.archives().send("POST jobs", pack(t, jobStartName, job+strings.Repeat(" ", MaxStartBytes)), 413, "job.json has")
+	u.archives().send("POST jobs", pack(t, jobStartName, `{"command":[""`+strings.Repeat(`,""`, MaxElements)+`]}`), 413, "elements")
 	u.send("POST jobs", `{"handler":"absent","inputs":{}}`, 400, "the field inputs cannot be a JSON object")
 	u.send("GET tasks", strings.Repeat("1", 1<<20), 400, "no body")
 }

@@ -21,9 +21,10 @@ import (
 	"farm/tasks"
 )
 
-// call is one request to a route.
+// call is the state of one request to a route. This file has the methods that most routes need: for
+// the query, the ID, the wait and the JSON body.
 type call struct {
-	ctx     context.Context // ends when the farm has had its time to answer
+	ctx     context.Context // times out after wait plus farmTimeout
 	farm    *tasks.Client
 	token   tokenKey
 	budgets *budgets
@@ -36,12 +37,13 @@ type call struct {
 	source        *requestBody
 	takesArray    bool   // the route has bodyOrArray
 	body          []byte // valid UTF-8, or with takesArray a .npy file
-	releaseMemory func() // nil until the request has reserved memory for its body
+	releaseBody   func() // nil until the request has reserved memory for its body
 	releaseResult func() // nil until it has reserved memory for the result of a task
 
 	warnings []Warning // about the job that the request starts
 }
 
+// readQuery sets c.query and c.wait. parameters are the names that the route accepts.
 func (c *call) readQuery(parameters []string) (err error) {
 	if c.query, err = url.ParseQuery(c.r.URL.RawQuery); err != nil {
 		return badRequest("the query is damaged: %v", err)
@@ -87,7 +89,8 @@ func (c *call) requestID() (string, error) {
 		return "", nil
 	}
 	key := keys[0]
-	if len(key) >= 2 && key[0] == '"' && key[len(key)-1] == '"' { // the standard asks for quotes, which most clients omit
+	isQuoted := len(key) >= 2 && key[0] == '"' && key[len(key)-1] == '"'
+	if isQuoted { // the standard asks for quotes, which most clients omit
 		key = key[1 : len(key)-1]
 	}
 	switch {
@@ -127,17 +130,17 @@ func (c *call) await(wait func(context.Context) error) error {
 
 // answerLarge answers with what read returns, which can need much memory. It holds one unit of a
 // budget meanwhile.
-func (c *call) answerLarge(b *namedBudget, read func() (any, error)) error {
-	release, err := b.take(c.ctx, c.token, 1)
+func (c *call) answerLarge(budget *namedBudget, read func() (any, error)) error {
+	release, err := budget.take(c.ctx, c.token, 1)
 	if err != nil {
 		return err
 	}
 	defer release()
-	v, err := read()
+	answer, err := read()
 	if err != nil {
 		return err
 	}
-	return writeJSON(c.w, http.StatusOK, v)
+	return writeJSON(c.w, http.StatusOK, answer)
 }
 
 // decode reads the body into the struct to which v points.
@@ -145,25 +148,25 @@ func (c *call) decode(v any) error {
 	if err := checkElements(c.body); err != nil {
 		return err
 	}
-	d := json.NewDecoder(bytes.NewReader(c.body))
-	d.DisallowUnknownFields()
-	err := d.Decode(v)
-	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok && wrong.Field != "" {
-		return badRequest("the field %s cannot be a JSON %s", strings.TrimPrefix(wrong.Field, "JSON."), wrong.Value)
+	decoder := json.NewDecoder(bytes.NewReader(c.body))
+	decoder.DisallowUnknownFields()
+	err := decoder.Decode(v)
+	if typeErr, ok := errors.AsType[*json.UnmarshalTypeError](err); ok && typeErr.Field != "" {
+		return badRequest("the field %s cannot be a JSON %s", strings.TrimPrefix(typeErr.Field, "JSON."), typeErr.Value)
 	}
 	switch {
 	case errors.Is(err, io.EOF):
 		return badRequest("the body is empty, but must be a JSON object")
 	case err != nil:
 		return badRequest("invalid request body: %.200s", strings.TrimPrefix(err.Error(), "json: "))
-	case len(bytes.TrimSpace(c.body[d.InputOffset():])) > 0:
+	case len(bytes.TrimSpace(c.body[decoder.InputOffset():])) > 0:
 		return badRequest("the body continues after its JSON object")
 	}
 	return checkFieldsOnce(c.body)
 }
 
-// allowTransfer sets a new deadline for writing the answer, so the time for which the request has
-// waited does not count.
-func allowTransfer(w http.ResponseWriter) {
-	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(transferTime)) // a server without deadlines returns an error
+// renewWriteDeadline sets a new deadline for writing the answer, so the time for which the request
+// has waited does not count.
+func renewWriteDeadline(w http.ResponseWriter) {
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(transferTimeout)) // a server without deadlines returns an error
 }

@@ -16,8 +16,8 @@ import (
 const MaxTokens = 256
 
 const (
-	maxDialing = 8           // tokens that a node checks at the same time
-	idleTime   = time.Minute // after which the client of an unused token is closed
+	maxDialing  = 8           // tokens that a node checks at the same time
+	idleTimeout = time.Minute // after which the client of an unused token is closed
 )
 
 // clientPool keeps a client of the farm for each token in use. Tokens share nothing.
@@ -53,8 +53,8 @@ func newClientPool(ctx context.Context, nodes []string) *clientPool {
 	return p
 }
 
-// take returns the client of a token that the farm has accepted. The caller must release it.
-func (p *clientPool) take(ctx context.Context, token string) (*client, error) {
+// acquire returns the client of a token that the farm has accepted. The caller must release it.
+func (p *clientPool) acquire(ctx context.Context, token string) (*client, error) {
 	c, err := p.join(token)
 	if err != nil {
 		return nil, err
@@ -72,7 +72,8 @@ func (p *clientPool) take(ctx context.Context, token string) (*client, error) {
 	return c, nil
 }
 
-// join counts another user of a token's client, which may still be connecting.
+// join counts another user of a token's client, which may still be connecting. For an unknown
+// token, it adds a client to the pool, and dials in the background.
 func (p *clientPool) join(token string) (*client, error) {
 	key := tokenKey(sha256.Sum256([]byte(token)))
 	p.mu.Lock()
@@ -99,7 +100,7 @@ func (p *clientPool) join(token string) (*client, error) {
 
 // dial connects with a token, and lets the farm check it. The client is closed when lifetime ends.
 func (p *clientPool) dial(lifetime context.Context, token string) (*tasks.Client, *tasks.TokenInfo, error) {
-	ctx, cancel := context.WithTimeout(lifetime, farmTime)
+	ctx, cancel := context.WithTimeout(lifetime, farmTimeout)
 	defer cancel()
 	select {
 	case p.dialing <- struct{}{}:
@@ -122,34 +123,36 @@ func (p *clientPool) dial(lifetime context.Context, token string) (*tasks.Client
 	return farm, status.Security.Token, nil
 }
 
-// mayChange returns ErrDenied if the role of the token does not permit the change that a route
+// checkRole returns ErrDenied if the role of the token does not permit the change that a route
 // makes. A role never changes. The farm would refuse the request too, but only after this node has
 // decoded it.
-func (c *client) mayChange(rt route) error {
-	if c.token != nil && c.token.Role == tasks.RoleCall && rt.canCall() {
+func (c *client) checkRole(rt route) error {
+	if c.token == nil {
 		return nil
 	}
-	if t := c.token; t != nil && t.Role != tasks.RoleRun && t.Role != tasks.RoleAdmin {
-		return fmt.Errorf("%w: token %s has the role %s, but this needs the role run or admin", tasks.ErrDenied, t.ID, t.Role)
+	role := c.token.Role
+	if role == tasks.RoleRun || role == tasks.RoleAdmin || (role == tasks.RoleCall && rt.canCall()) {
+		return nil
 	}
-	return nil
+	return fmt.Errorf("%w: token %s has the role %s, but this needs the role run or admin", tasks.ErrDenied, c.token.ID, role)
 }
 
-// explain turns ErrDenied into errUnauthenticated if the token has expired or was revoked. It
+// checkRevoked turns ErrDenied into errUnauthenticated if the token has expired or was revoked. It
 // returns other errors unchanged, also the ErrDenied of a valid token that lacks a right.
-func (p *clientPool) explain(ctx context.Context, c *client, err error) error {
+func (p *clientPool) checkRevoked(ctx context.Context, c *client, err error) error {
 	if !errors.Is(err, tasks.ErrDenied) {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, farmTime)
+	ctx, cancel := context.WithTimeout(ctx, farmTimeout)
 	defer cancel()
-	if _, now := c.farm.PeekStatus(ctx, false); errors.Is(now, tasks.ErrDenied) {
+	if _, statusErr := c.farm.PeekStatus(ctx, false); errors.Is(statusErr, tasks.ErrDenied) {
 		p.forget(c)
 		return errUnauthenticated
 	}
 	return err
 }
 
+// release ends one use of a client that acquire has returned.
 func (p *clientPool) release(c *client) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -195,7 +198,7 @@ func (p *clientPool) closeOldest() bool {
 
 // closeIdle closes unused clients until the pool's context ends.
 func (p *clientPool) closeIdle() {
-	for tick := time.Tick(idleTime); ; {
+	for tick := time.Tick(idleTimeout); ; {
 		select {
 		case <-p.ctx.Done():
 			return
@@ -203,7 +206,7 @@ func (p *clientPool) closeIdle() {
 		}
 		p.mu.Lock()
 		for _, c := range p.clients {
-			if c.users == 0 && time.Since(c.lastUsed) >= idleTime {
+			if c.users == 0 && time.Since(c.lastUsed) >= idleTimeout {
 				p.remove(c)
 			}
 		}

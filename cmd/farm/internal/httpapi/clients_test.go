@@ -23,14 +23,14 @@ func TestLimitOfTokens(t *testing.T) {
 	}
 	var held []*client
 	for range pool.limit {
-		held = append(held, must(pool.take(t.Context(), create()))(t))
+		held = append(held, must(pool.acquire(t.Context(), create()))(t))
 	}
 	further := create()
-	if _, err := pool.take(t.Context(), further); statusOf(err) != http.StatusTooManyRequests {
+	if _, err := pool.acquire(t.Context(), further); statusOf(err) != http.StatusTooManyRequests {
 		t.Fatalf("a further token: %v", err)
 	}
 	pool.release(held[7])
-	held[7] = must(pool.take(t.Context(), further))(t)
+	held[7] = must(pool.acquire(t.Context(), further))(t)
 	for _, c := range held {
 		must(c.farm.PeekStatus(t.Context(), true))(t)
 	}

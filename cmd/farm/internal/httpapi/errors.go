@@ -21,16 +21,16 @@ type ErrorDetail struct {
 	Code    string `json:"code,omitempty" about:"for a mistake in the source of a job: compile, not-allowed, limit, conflict, no-function, takes-context, fold-types, package-variables, hidden-result or omitted-field; for a read of a method that is not deployed: no-method"`
 }
 
-// refusal is an error with a status of its own.
-type refusal struct {
+// statusError is an error that names the HTTP status of its answer.
+type statusError struct {
 	status  int
 	message string
 }
 
-func (r *refusal) Error() string { return r.message }
+func (r *statusError) Error() string { return r.message }
 
 func refuse(status int, format string, args ...any) error {
-	return &refusal{status, fmt.Sprintf(format, args...)}
+	return &statusError{status, fmt.Sprintf(format, args...)}
 }
 
 func badRequest(format string, args ...any) error {
@@ -53,10 +53,10 @@ var kindOfStatus = map[int]string{
 }
 
 func statusOf(err error) int {
-	if r, ok := errors.AsType[*refusal](err); ok {
+	if r, ok := errors.AsType[*statusError](err); ok {
 		return r.status
 	}
-	_, failed := errors.AsType[*tasks.TaskError](err)
+	_, isTaskError := errors.AsType[*tasks.TaskError](err)
 	switch {
 	case errors.Is(err, tasks.ErrNotFound):
 		return http.StatusNotFound
@@ -68,7 +68,7 @@ func statusOf(err error) int {
 		return http.StatusTooManyRequests
 	case errors.Is(err, tasks.ErrLimit):
 		return http.StatusRequestEntityTooLarge
-	case errors.Is(err, tasks.ErrInvalid), failed: // such as a value that does not fit its variable
+	case errors.Is(err, tasks.ErrInvalid), isTaskError: // such as a value that does not fit its variable
 		return http.StatusBadRequest
 	case errors.Is(err, errors.ErrUnsupported):
 		return http.StatusNotImplemented
@@ -88,9 +88,9 @@ func writeError(w http.ResponseWriter, err error) {
 	case http.StatusTooManyRequests, http.StatusServiceUnavailable:
 		w.Header().Set("Retry-After", "1")
 	}
-	detail := ErrorDetail{Kind: kindOfStatus[status], Message: inOwnTerms(err.Error())}
-	if f, ok := errors.AsType[*tasks.Finding](err); ok {
-		detail.Code, detail.Message = f.Code, "the field source has a mistake: "+f.Message
+	detail := ErrorDetail{Kind: kindOfStatus[status], Message: rewordForHTTP(err.Error())}
+	if finding, ok := errors.AsType[*tasks.Finding](err); ok {
+		detail.Code, detail.Message = finding.Code, "the field source has a mistake: "+finding.Message
 	}
-	_ = writeJSON(w, status, ErrorAnswer{detail}) // texts always have JSON
+	_ = writeJSON(w, status, ErrorAnswer{detail}) // encoding strings cannot fail
 }

@@ -66,14 +66,15 @@ func sendExport(c *call) error {
 	c.w.Header().Set("Accept-Ranges", "none")
 	c.w.Header().Set("ETag", strconv.Quote(rand.Text()))
 	if c.r.Method == http.MethodHead {
-		allowTransfer(c.w)
+		renewWriteDeadline(c.w)
 		return request.Check(file)
 	}
+	// Warn if the namespaces have an unfinished step, loop or message.
 	warning, err := view.MessageWarning(ctx, selected, "farm exec")
 	if err != nil {
 		return err
 	}
-	// ForResults makes the client call the function before it reads each large value.
+	// With this context, the client reserves memory before it reads each large value.
 	content, notes, err := request.Open(memory.ForResults(ctx, c.reserveLargestValue()), file)
 	if err != nil {
 		return err
@@ -91,7 +92,7 @@ func sendExport(c *call) error {
 		c.w.Header().Add("Farm-Note", note)
 	}
 	c.w.Header().Set("Content-Length", strconv.FormatInt(info.Size(), 10))
-	allowTransfer(c.w)
+	renewWriteDeadline(c.w)
 	_, _ = io.Copy(pacedAnswer{c.w}, content) // the client notices a short answer by its length
 	return nil
 }
@@ -113,8 +114,8 @@ func (c *call) exportRequest(ctx context.Context, file string) (*tasks.View, *ex
 	case err != nil:
 		return nil, nil, badRequest("pages is %s, but must be true or false", names.Quote(c.query.Get("pages")))
 	}
-	// The names of a range need not exist, so a short path could fill the memory of the node with a
-	// million of them.
+	// A range such as c{0..999999} also selects names that do not exist, so a short path could fill
+	// the memory of the node.
 	if _, err := group.Expand(selection); errors.As(err, new(*group.LimitError)) {
 		return nil, nil, fmt.Errorf("%w: %w; a pattern with %%2A can select more", tasks.ErrLimit, err)
 	}

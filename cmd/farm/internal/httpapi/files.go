@@ -33,11 +33,12 @@ func sendFiles(c *call) error {
 	}
 	// After a conflict of names, or for a job that lacks the end of its input, the archive still
 	// has all files of the job.
-	if err == nil || errors.Is(err, tasks.ErrFileConflict) || errors.Is(err, tasks.ErrIncomplete) && !errors.Is(err, tasks.ErrNotFound) {
-		out.begun = true
+	lacksOnlyInputs := errors.Is(err, tasks.ErrIncomplete) && !errors.Is(err, tasks.ErrNotFound)
+	if err == nil || errors.Is(err, tasks.ErrFileConflict) || lacksOnlyInputs {
+		out.started = true
 		err = out.tar.Close()
 	}
-	if err != nil && out.begun {
+	if err != nil && out.started {
 		panic(http.ErrAbortHandler) // breaks the connection, so that the client does not take the archive for complete
 	}
 	return err
@@ -47,18 +48,18 @@ func sendFiles(c *call) error {
 type archiveWriter struct {
 	tar      *tar.Writer
 	modified time.Time
-	begun    bool
+	started  bool // the answer has begun, so an error can no longer change its status
 }
 
 // ReceiveFile implements tasks.FileReceiver.
 func (a *archiveWriter) ReceiveFile(f tasks.CreatedFile, content io.Reader) error {
-	a.begun = true
-	h := &tar.Header{Typeflag: tar.TypeReg, Name: f.Path, Size: f.Size, Mode: int64(f.Mode.Perm()), ModTime: a.modified.Truncate(time.Second)}
+	a.started = true
+	header := &tar.Header{Typeflag: tar.TypeReg, Name: f.Path, Size: f.Size, Mode: int64(f.Mode.Perm()), ModTime: a.modified.Truncate(time.Second)}
 	if f.Mode.IsDir() {
-		h.Typeflag, h.Name = tar.TypeDir, f.Path+"/"
-		return a.tar.WriteHeader(h)
+		header.Typeflag, header.Name = tar.TypeDir, f.Path+"/"
+		return a.tar.WriteHeader(header)
 	}
-	if err := a.tar.WriteHeader(h); err != nil {
+	if err := a.tar.WriteHeader(header); err != nil {
 		return err
 	}
 	_, err := io.Copy(a.tar, content)
@@ -69,6 +70,6 @@ func (a *archiveWriter) ReceiveFile(f tasks.CreatedFile, content io.Reader) erro
 type pacedAnswer struct{ w http.ResponseWriter }
 
 func (p pacedAnswer) Write(b []byte) (int, error) {
-	allowTransfer(p.w)
+	renewWriteDeadline(p.w)
 	return p.w.Write(b)
 }

@@ -73,16 +73,16 @@ func showJob(c *call) error { return c.answerWithJob(http.StatusOK, c.r.PathValu
 var jobStates = []string{"open", "running", "succeeded", "failed", "cancelled"}
 
 func listJobs(c *call) error {
-	f := tasks.JobFilter{State: c.query.Get("state")}
-	if f.State != "" && !slices.Contains(jobStates, f.State) {
-		return badRequest("state is %s, but must be one of %v", names.Quote(f.State), jobStates)
+	filter := tasks.JobFilter{State: c.query.Get("state")}
+	if filter.State != "" && !slices.Contains(jobStates, filter.State) {
+		return badRequest("state is %s, but must be one of %v", names.Quote(filter.State), jobStates)
 	}
 	var err error
-	if f.Limit, err = c.limit(); err != nil {
+	if filter.Limit, err = c.limit(); err != nil {
 		return err
 	}
 	return c.answerLarge(c.budgets.lookups, func() (any, error) {
-		jobs, next, err := c.farm.JobPage(c.ctx, f, c.query.Get("cursor"))
+		jobs, next, err := c.farm.JobPage(c.ctx, filter, c.query.Get("cursor"))
 		if err != nil {
 			return nil, err
 		}
@@ -96,25 +96,29 @@ func listJobs(c *call) error {
 
 func cancelJob(c *call) error {
 	first, now, err := c.jobAtFirstRequest()
-	// first is the job as the first request with this Idempotency-Key found it. If it differs from
-	// now, somebody has continued or replaced the job since, and it is not cancelled.
-	if err == nil && first.created == now.created && first.retries == now.retries {
-		_, err = c.farm.JobHandle(c.r.PathValue("id")).Cancel(c.ctx)
-	}
 	if err != nil {
 		return err
+	}
+	// A repeated request must not cancel a job that somebody has replaced or retried since the
+	// first request with this Idempotency-Key.
+	if first.created == now.created && first.retries == now.retries {
+		if _, err := c.farm.JobHandle(c.r.PathValue("id")).Cancel(c.ctx); err != nil {
+			return err
+		}
 	}
 	return showJob(c)
 }
 
+// retryJob runs the failed inputs of a job again. A repetition of the request, with the same
+// Idempotency-Key, causes no second retry.
 func retryJob(c *call) error {
-	var r JobRetry
+	var request JobRetry
 	if len(c.body) > 0 {
-		if err := c.decode(&r); err != nil {
+		if err := c.decode(&request); err != nil {
 			return err
 		}
 	}
-	options, err := readOptions(&taskopts.JSON{CPUs: r.CPUs, Memory: r.Memory, Timeout: r.Timeout, Retries: r.Retries})
+	options, err := readOptions(&taskopts.JSON{CPUs: request.CPUs, Memory: request.Memory, Timeout: request.Timeout, Retries: request.Retries})
 	if err != nil {
 		return err
 	}
@@ -135,38 +139,43 @@ func retryJob(c *call) error {
 			return err
 		}
 	}
-	// With Number, a repeated request only completes the same retry.
-	o := tasks.RetryOptions{CPUs: options.CPUs, Memory: options.Memory, Number: first.retries + 1}
+	// The farm numbers the retries of a job. A repeated request names the same number, so it only
+	// completes that retry.
+	retry := tasks.RetryOptions{CPUs: options.CPUs, Memory: options.Memory, Number: first.retries + 1}
 	if now.inPipeline {
-		o.Number = 0
+		retry.Number = 0
 	}
-	after, err := c.farm.RetryJobWithTimeout(c.ctx, id, o, options.Timeout)
+	retried, err := c.farm.RetryJobWithTimeout(c.ctx, id, retry, options.Timeout)
 	switch {
 	case errors.Is(err, tasks.ErrIncomplete):
 		return refuse(http.StatusConflict, "job %s has not received the end of its input: to continue it, repeat the request that started it, "+
 			"with the field id and without its Idempotency-Key; that request can raise timeout, retries, memory and cpus", id)
 	case err != nil:
 		return err
-	case retriesOf(after) <= first.retries:
-		return cmp.Or(after.FoldError(), refuse(http.StatusConflict, "job %s has no failed inputs to retry", id))
+	case retriesOf(retried) <= first.retries:
+		return cmp.Or(retried.FoldError(), refuse(http.StatusConflict, "job %s has no failed inputs to retry", id))
 	}
 	return showJob(c)
 }
 
+// removeJob removes a job. A repetition of the request, with the same Idempotency-Key, spares a
+// newer job with that ID.
 func removeJob(c *call) error {
 	id := c.r.PathValue("id")
 	first, now, err := c.jobAtFirstRequest()
+	if err != nil {
+		return err
+	}
 	switch {
-	case err != nil:
 	case first.created == now.created:
 		err = c.farm.RemoveJob(c.ctx, id)
-	case first.created == 0: // the job is newer than the first request
+	case first.created == 0: // the first request has found no job
 		err = noSuchJob(id)
 	}
 	if err != nil {
 		return err
 	}
-	allowTransfer(c.w)
+	renewWriteDeadline(c.w)
 	c.w.WriteHeader(http.StatusNoContent)
 	return nil
 }
@@ -177,17 +186,17 @@ func listResults(c *call) error {
 		return err
 	}
 	return c.answerLarge(c.budgets.readers, func() (any, error) {
-		found, err := c.farm.JobResultPage(memory.ForResults(c.ctx, c.reserveValue), c.r.PathValue("id"), c.query.Get("cursor"), limit)
+		stored, err := c.farm.JobResultPage(memory.ForResults(c.ctx, c.reserveValue), c.r.PathValue("id"), c.query.Get("cursor"), limit)
 		if err != nil {
 			return nil, err
 		}
-		page := ResultPage{Results: []Result{}, Next: found.Next, Incomplete: inOwnTerms(found.Incomplete)}
-		for _, x := range found.Results {
-			r := Result{Position: x.Position, Task: x.Task, State: x.State, Input: x.Input, Value: x.Value}
-			if e := x.Error; e != nil {
-				r.Error = &view.ErrorJSON{Kind: e.Kind, Message: inOwnTerms(e.Message), Stack: e.Stack}
+		page := ResultPage{Results: []Result{}, Next: stored.Next, Incomplete: rewordForHTTP(stored.Incomplete)}
+		for _, input := range stored.Results {
+			result := Result{Position: input.Position, Task: input.Task, State: input.State, Input: input.Input, Value: input.Value}
+			if e := input.Error; e != nil {
+				result.Error = &view.ErrorJSON{Kind: e.Kind, Message: rewordForHTTP(e.Message), Stack: e.Stack}
 			}
-			page.Results = append(page.Results, r)
+			page.Results = append(page.Results, result)
 		}
 		if page.Next == "" {
 			page.OtherFailures, err = c.otherFailures(c.r.PathValue("id"))
@@ -197,23 +206,23 @@ func listResults(c *call) error {
 }
 
 // otherFailures returns the first failures of a job that belong to no input.
-func (c *call) otherFailures(id string) (list []view.FailureJSON, err error) {
+func (c *call) otherFailures(id string) (failures []view.FailureJSON, err error) {
 	job, err := c.farm.JobHandle(id).Get(c.ctx)
 	// Spawned counts the joined tasks, which other tasks of the job have submitted.
 	if err != nil || job.Spawned+job.FoldFailed == 0 {
 		return nil, err
 	}
-	for f, err := range c.farm.JobHandle(id).Failures(c.ctx) {
+	for failure, err := range c.farm.JobHandle(id).Failures(c.ctx) {
 		ended := errors.Is(err, tasks.ErrIncomplete) || errors.Is(err, tasks.ErrNotFound)
 		switch {
-		case ended || len(list) == MaxPage:
-			return list, nil
+		case ended || len(failures) == MaxPage:
+			return failures, nil
 		case err != nil:
 			return nil, err
-		case f.Joined || f.Fold:
-			f.Input = nil // the results have the inputs, which can be large
-			list = append(list, view.Failure(f))
+		case failure.Joined || failure.Fold:
+			failure.Input = nil // the results have the inputs, which can be large
+			failures = append(failures, view.Failure(failure))
 		}
 	}
-	return list, nil
+	return failures, nil
 }

@@ -75,7 +75,7 @@ func Label(n int) string { b, _ := farm.ReadFile("unit"); return farm.Arg("sign"
 var all string
 func Add(s string) string { all += s; return all }`
 	start := func(fields, unit string) string {
-		return pack(t, "unit", unit, startName, cell(source, `"id":"labels","call":"Label","fold_namespace":"labels","fold_call":"Add","concurrency":1`, fields))
+		return pack(t, "unit", unit, jobStartName, cell(source, `"id":"labels","call":"Label","fold_namespace":"labels","fold_call":"Add","concurrency":1`, fields))
 	}
 	const same = `"inputs":[1,2,3],"args":{"sign":"+"},"retries":1`
 	for range 2 {
@@ -142,7 +142,7 @@ func testJobWithFiles(t *testing.T, u user) {
 	const script = "#!/bin/sh\nset -e\ntest $(ls in | wc -l) = 1\ncat head $1 >$(basename $1).out\necho $1 >last\ntest -s $1\n"
 	start := func(a string) string {
 		return pack(t, "./in/a", a, "in/b", large, "in/c", "", "run", script, "head", "> ",
-			startName, `{"id":"copy","command":["./run","{}"],"files":["in/a","in/b","in/c"],"keep_files":true}`)
+			jobStartName, `{"id":"copy","command":["./run","{}"],"files":["in/a","in/b","in/c"],"keep_files":true}`)
 	}
 	for range 2 {
 		u.archives().send("POST jobs?wait=2m", start("one"), 201, `"state":"failed"`, `"done":2`)
@@ -154,7 +154,7 @@ func testJobWithFiles(t *testing.T, u user) {
 	}
 
 	u.archives().send("POST jobs?wait=2m", pack(t, "x", "1", "y", "2", "z", "3",
-		startName, `{"id":"pairs","command":["cat {left} {right}; ls | wc -l | tr -d ' '"],"shell":true,"attach":["left","right"],"inputs":[{"left":"x","right":"y"},{"left":"z","right":"z"}]}`), 201)
+		jobStartName, `{"id":"pairs","command":["cat {left} {right}; ls | wc -l | tr -d ' '"],"shell":true,"attach":["left","right"],"inputs":[{"left":"x","right":"y"},{"left":"z","right":"z"}]}`), 201)
 	u.send("GET jobs/pairs/results", "", 200, `"value":"122\n"`, `"value":"331\n"`)
 
 	u.send("POST jobs?wait=2m", `{"id":"broken","command":["echo {} >log; false"],"shell":true,"inputs":[7],"keep_failed_files":true}`, 201, `"state":"failed"`)
@@ -210,16 +210,16 @@ func testWrongJobs(t *testing.T, u user) {
 	var link bytes.Buffer
 	check(t, tar.NewWriter(&link).WriteHeader(&tar.Header{Typeflag: tar.TypeSymlink, Name: "a", Linkname: "b"}))
 	for body, cause := range map[string]string{
-		job:                           "not an uncompressed tar archive",
-		pack(t, "a", "1"):             "lacks the file job.json",
-		link.String():                 "not a regular file",
-		pack(t, startName, job)[:520]: "ends within",
-		pack(t, startName, job, "a", "1", "./a", "2"):                           "twice",
-		pack(t, startName, job, "../a", "1"):                                    "invalid name",
-		pack(t, startName, job, "/a", "1"):                                      "invalid name",
-		pack(t, startName, job, "a", "1", "a/b", "2"):                           "a/b",
-		pack(t, startName, job, "a", "1")[:1024]:                                "ends early",
-		pack(t, "run", "true", startName, `{"command":["./run"],"inputs":[1]}`): "not executable",
+		job:                              "not an uncompressed tar archive",
+		pack(t, "a", "1"):                "lacks the file job.json",
+		link.String():                    "not a regular file",
+		pack(t, jobStartName, job)[:520]: "ends within",
+		pack(t, jobStartName, job, "a", "1", "./a", "2"):                           "twice",
+		pack(t, jobStartName, job, "../a", "1"):                                    "invalid name",
+		pack(t, jobStartName, job, "/a", "1"):                                      "invalid name",
+		pack(t, jobStartName, job, "a", "1", "a/b", "2"):                           "a/b",
+		pack(t, jobStartName, job, "a", "1")[:1024]:                                "ends early",
+		pack(t, "run", "true", jobStartName, `{"command":["./run"],"inputs":[1]}`): "not executable",
 	} {
 		u.archives().send("POST jobs", body, 400, cause)
 	}
@@ -249,7 +249,7 @@ func testEdgesOfJobs(t *testing.T, u user) {
 	for _, name := range []string{"./", "out/", "out/plots/", "in/"} {
 		check(t, w.WriteHeader(&tar.Header{Typeflag: tar.TypeDir, Name: name}))
 	}
-	b.WriteString(pack(t, "in/a", "1", startName, `{"id":"folders","command":["ls","-d","out/plots","{}"],"files":["in/a"]}`))
+	b.WriteString(pack(t, "in/a", "1", jobStartName, `{"id":"folders","command":["ls","-d","out/plots","{}"],"files":["in/a"]}`))
 	u.archives().send("POST jobs?wait=2m", b.String(), 201, `"state":"succeeded"`)
 }
 
@@ -265,7 +265,7 @@ func testFilesOfTheNode(t *testing.T, u user) {
 	// The command could take a changed input for the file that its job has written over it.
 	own := string(must(os.ReadFile("log.go"))(t))
 	edit := func(input string) string {
-		return pack(t, "log.go", input, "own", own, startName, `{"id":"edit","command":["cp","own","{}"],"files":["log.go"],"keep_files":true}`)
+		return pack(t, "log.go", input, "own", own, jobStartName, `{"id":"edit","command":["cp","own","{}"],"files":["log.go"],"keep_files":true}`)
 	}
 	u.archives().send("POST jobs?wait=2m", edit("first"), 201, `"state":"succeeded"`)
 	u.archives().send("POST jobs", edit("second"), 409)
@@ -342,7 +342,7 @@ func testPagesOfJobs(t *testing.T, u user) {
 // once.
 func testBrokenConnections(t *testing.T, u user) {
 	const inputs = 3000
-	body := pack(t, startName, `{"id":"left","handler":"absent","inputs":[0`+strings.Repeat(",0", inputs-1)+"]}")
+	body := pack(t, jobStartName, `{"id":"left","handler":"absent","inputs":[0`+strings.Repeat(",0", inputs-1)+"]}")
 	dial := func(sent int) net.Conn {
 		conn := must(net.Dial("tcp", u.farm.nodes.HTTPAddrs()[0]))(t)
 		must(fmt.Fprintf(conn, "POST /v1/jobs HTTP/1.1\r\nHost: localhost\r\nAuthorization: %s\r\nContent-Type: %s\r\nContent-Length: %d\r\n\r\n%s",

@@ -9,6 +9,8 @@ import (
 	"strings"
 )
 
+// This file walks through the JSON of a request without decoding it, which needs little memory.
+
 // MaxElements is the number of elements that the lists and objects of a request can have together,
 // apart from its inputs.
 const MaxElements = 1_500_000
@@ -31,7 +33,7 @@ func (l *jsonList) UnmarshalJSON(text []byte) error {
 }
 
 func (l jsonList) len() (n int) {
-	for range parts(l) {
+	for range jsonElements(l) {
 		n++
 	}
 	return n
@@ -42,12 +44,12 @@ func (l jsonList) slice() []json.RawMessage {
 	if l == nil {
 		return nil
 	}
-	return slices.AppendSeq(make([]json.RawMessage, 0, l.len()), parts(l))
+	return slices.AppendSeq(make([]json.RawMessage, 0, l.len()), jsonElements(l))
 }
 
 // compacted yields the elements without space between their tokens, as the inputs of a map.
 func (l jsonList) compacted(yield func(json.RawMessage, error) bool) {
-	for element := range parts(l) {
+	for element := range jsonElements(l) {
 		var err error
 		if bytes.ContainsAny(element, jsonSpace) {
 			var b bytes.Buffer
@@ -60,16 +62,18 @@ func (l jsonList) compacted(yield func(json.RawMessage, error) bool) {
 	}
 }
 
-// parts yields the elements of the array, or the members of the object, with which a text begins.
-// It yields nothing for other values. It accepts any text, but the parts of invalid JSON have no
-// meaning.
-func parts(text []byte) iter.Seq[json.RawMessage] {
+// jsonElements yields the elements of the array, or the members of the object, with which a text
+// begins. It yields nothing for other values. It accepts any text, but the elements of invalid JSON
+// have no meaning.
+func jsonElements(text []byte) iter.Seq[json.RawMessage] {
 	return func(yield func(json.RawMessage) bool) {
 		text := bytes.TrimLeft(text, jsonSpace)
 		if len(text) == 0 || !strings.Contains("[{", string(text[:1])) {
 			return
 		}
-		for start, depth, i := 1, 1, 1; i < len(text) && depth > 0; i++ {
+		start := 1 // of the present element
+		depth := 1 // open brackets, including the first byte
+		for i := 1; i < len(text) && depth > 0; i++ {
 			switch text[i] {
 			case '"':
 				i = endOfString(text, i)
@@ -79,8 +83,8 @@ func parts(text []byte) iter.Seq[json.RawMessage] {
 			case ']', '}':
 				depth--
 			}
-			separates := depth == 1 && text[i] == ','
-			if !separates && depth > 0 {
+			endsElement := depth == 0 || (depth == 1 && text[i] == ',')
+			if !endsElement {
 				continue
 			}
 			if part := bytes.Trim(text[start:i], jsonSpace); len(part) > 0 && !yield(slices.Clip(part)) {
@@ -105,10 +109,11 @@ func endOfString(text []byte, start int) int {
 	return len(text) - 1
 }
 
-// fields yields the names, in lower case, and the values of the object with which a text begins.
-func fields(object []byte) iter.Seq2[string, json.RawMessage] {
+// jsonMembers yields the names, in lower case, and the values of the object with which a text
+// begins.
+func jsonMembers(object []byte) iter.Seq2[string, json.RawMessage] {
 	return func(yield func(string, json.RawMessage) bool) {
-		for member := range parts(object) {
+		for member := range jsonElements(object) {
 			var name string
 			end := endOfString(member, 0) + 1
 			if json.Unmarshal(member[:end], &name) != nil { // the decoder explains the mistake
@@ -124,7 +129,7 @@ func fields(object []byte) iter.Seq2[string, json.RawMessage] {
 // checkElements refuses a request whose decoded form would be too large.
 func checkElements(object []byte) error {
 	n := 0
-	for name, value := range fields(object) {
+	for name, value := range jsonMembers(object) {
 		if name != "inputs" && name != "input" {
 			n += jsonList(value).len()
 		}
@@ -139,7 +144,7 @@ func checkElements(object []byte) error {
 // last would count.
 func checkFieldsOnce(object []byte) error {
 	seen := map[string]json.RawMessage{}
-	for name, value := range fields(object) {
+	for name, value := range jsonMembers(object) {
 		if earlier, twice := seen[name]; twice && !bytes.Equal(earlier, value) {
 			return badRequest("the body has two values for the field %s", name)
 		}

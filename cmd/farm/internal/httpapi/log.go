@@ -20,16 +20,18 @@ func followLog(c *call) error {
 		out.Finish(info)
 		return nil
 	}
-	c.dropResult()
+	c.dropResult()      // the request holds no memory while it waits
 	_, _ = w.Write(nil) // sends the header; if the client is gone, the context ends
-	for e, err := range c.farm.Watch(memory.ForResults(c.r.Context(), c.reserveResult), info.ID) {
+	for event, err := range c.farm.Watch(memory.ForResults(c.r.Context(), c.reserveResult), info.ID) {
+		if err != nil {
+			continue // the watch ends, and the connection is broken below
+		}
 		switch {
-		case err != nil: // the watch ends, and the connection is broken below
-		case e.Output != nil:
-			out.Add(e.Output)
-		case e.Task != nil:
-			out.Finish(e.Task)
-			allowTransfer(c.w)
+		case event.Output != nil:
+			out.Add(event.Output)
+		case event.Task != nil: // the task has ended
+			out.Finish(event.Task)
+			renewWriteDeadline(c.w)
 			return nil
 		}
 	}
@@ -40,7 +42,7 @@ func followLog(c *call) error {
 type flusher struct{ w http.ResponseWriter }
 
 func (f flusher) Write(p []byte) (int, error) {
-	allowTransfer(f.w)
+	renewWriteDeadline(f.w)
 	n, err := f.w.Write(p)
 	if err != nil {
 		return n, err

@@ -41,8 +41,8 @@ func loopAnswers(loops []*tasks.Loop) []view.LoopJSON {
 func showLoop(c *call) error {
 	id := c.r.PathValue("id")
 	err := c.await(func(ctx context.Context) error {
-		l, err := c.farm.WaitLoop(ctx, id, nil)
-		if l != nil && l.State != tasks.Running {
+		loop, err := c.farm.WaitLoop(ctx, id, nil)
+		if loop != nil && loop.State != tasks.Running {
 			return nil // the answer has the error of the loop
 		}
 		return err
@@ -51,14 +51,14 @@ func showLoop(c *call) error {
 		return err
 	}
 	return c.answerLarge(c.budgets.lookups, func() (any, error) {
-		l, err := c.farm.Loop(c.ctx, id)
+		loop, err := c.farm.Loop(c.ctx, id)
 		if err != nil {
 			return nil, err
 		}
 		var series []tasks.LoopValue
-		if l.ValueRound > 0 {
+		if loop.ValueRound > 0 { // a round has returned a value
 			series, err = c.farm.LoopValues(c.ctx, id)
 		}
-		return ShownLoop{view.LoopWithSeries(l, series), view.LoopFailures(l)}, err
+		return ShownLoop{view.LoopWithSeries(loop, series), view.LoopFailures(loop)}, err
 	})
 }

@@ -22,25 +22,25 @@ func execute(c *call) error {
 
 // callMethod calls a deployed method with the body as its input.
 func callMethod(c *call) error {
-	t := tasks.Task{Namespace: c.r.PathValue("namespace"), Call: c.r.PathValue("method")}
+	task := tasks.Task{Namespace: c.r.PathValue("namespace"), Call: c.r.PathValue("method")}
 	switch {
-	case kinds.ReceiverOf(t.Call) == "":
-		return badRequest("%s is not the name of a method, such as Account.Deposit", names.Quote(t.Call))
+	case kinds.ReceiverOf(task.Call) == "":
+		return badRequest("%s is not the name of a method, such as Account.Deposit", names.Quote(task.Call))
 	case len(c.body) == 0: // a method without parameters
 	case !json.Valid(c.body):
 		return badRequest("the body must be one JSON value, or an array for several parameters; a text needs quotation marks")
 	default:
-		t.Inputs = []json.RawMessage{c.body}
+		task.Inputs = []json.RawMessage{c.body}
 	}
-	return c.submitInNamespace(t)
+	return c.submitInNamespace(task)
 }
 
 // submitInNamespace submits a task whose namespace is a part of the path.
-func (c *call) submitInNamespace(t tasks.Task) error {
-	if err := group.Refuse(t.Namespace, "the answer is one task: send a request for each namespace"); err != nil {
+func (c *call) submitInNamespace(task tasks.Task) error {
+	if err := group.Refuse(task.Namespace, "the answer is one task: send a request for each namespace"); err != nil {
 		return badRequest("%v", err)
 	}
-	return c.submit(t)
+	return c.submit(task)
 }
 
 func setVariable(c *call) error {
@@ -62,7 +62,7 @@ func setVariable(c *call) error {
 	if err != nil {
 		return err
 	}
-	allowTransfer(c.w)
+	renewWriteDeadline(c.w)
 	c.w.WriteHeader(http.StatusNoContent)
 	return nil
 }

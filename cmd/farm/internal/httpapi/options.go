@@ -11,28 +11,30 @@ import (
 )
 
 // readOptions returns the options in a request.
-func readOptions(j *taskopts.JSON) (*taskopts.Values, error) {
-	o, err := j.Values()
+func readOptions(request *taskopts.JSON) (*taskopts.Values, error) {
+	options, err := request.Values()
 	if err != nil {
 		return nil, badRequest("%v", err)
 	}
-	return o, nil
+	return options, nil
 }
 
-// compareWithTask returns a conflict if the farm has the task with other options. The farm itself
-// compares only the work.
-func (c *call) compareWithTask(t *tasks.Task) error {
-	info, err := c.getTask(t.ID)
+// compareWithTask returns a conflict if the existing task with the same ID has other options. The
+// farm itself compares only the work.
+func (c *call) compareWithTask(task *tasks.Task) error {
+	info, err := c.getTask(task.ID)
 	defer c.dropResult()
 	if err != nil {
 		return err
 	}
-	what := warning.ExistingID("task", t.ID, string(info.State))
-	return compareOptions(what, info.Options, taskopts.Of(t), len(t.Command) > 0, func(_, _ *taskopts.Values) {})
+	what := warning.ExistingID("task", task.ID, string(info.State))
+	isCommand := len(task.Command) > 0
+	acceptNothing := func(_, _ *taskopts.Values) {}
+	return compareOptions(what, info.Options, taskopts.Of(task), isCommand, acceptNothing)
 }
 
-// compareOptions returns a conflict if an existing task has other options than a request. what
-// describes that task. accept removes the differences that are no conflict.
+// compareOptions returns a conflict if an existing task or job has other options than a request.
+// what describes the task or job. accept removes the differences that are no conflict.
 func compareOptions(what string, existing *tasks.Task, asked *taskopts.Values, isCommand bool, accept func(has, wants *taskopts.Values)) error {
 	has, wants, err := view.ComparableOptions(existing, asked, isCommand)
 	if err != nil {

@@ -23,17 +23,17 @@ func TestLargeReadsReserveMemory(t *testing.T) {
 		}
 		slow, _, err := request(kinds.MaxReadResult)
 		check(t, err)
-		if _, reads, err := request(directBytes); reads != 1 || err != nil {
+		if _, reads, err := request(smallValueBytes); reads != 1 || err != nil {
 			t.Errorf("a small result needs %d reads, and ends with %v", reads, err)
 		}
-		if _, _, err := request(directBytes + 1); err == nil {
+		if _, _, err := request(smallValueBytes + 1); err == nil {
 			t.Error("a result has passed a full budget")
 		}
 		go func() {
 			synctest.Wait()
 			slow.dropResult()
 		}()
-		if _, reads, err := request(directBytes + 1); reads != 2 || err != nil {
+		if _, reads, err := request(smallValueBytes + 1); reads != 2 || err != nil {
 			t.Errorf("a request that has waited needs %d reads, and ends with %v", reads, err)
 		}
 	})

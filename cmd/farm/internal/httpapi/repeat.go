@@ -18,24 +18,24 @@ import (
 // key as its ID. Any other request leaves a receipt in the farm, so that every node recognizes its
 // repetition.
 
-// receipt returns the note that the first request with this Idempotency-Key, method and path has
-// stored in the farm. If there is none, it stores and returns the given note; an empty note only
-// looks. Without an Idempotency-Key it returns the given note.
+// loadOrStoreReceipt returns the note that the first request with this Idempotency-Key, method and
+// path has stored in the farm. If there is none, it stores and returns the given note; an empty
+// note is not stored. Without an Idempotency-Key it returns the given note.
 //
 // A stored note begins with the hash of the body, so the same key with another body is a conflict.
-func (c *call) receipt(note string) (string, error) {
+func (c *call) loadOrStoreReceipt(note string) (string, error) {
 	id, err := c.requestID()
 	if err != nil || id == "" {
 		return note, err
 	}
 	key := fmt.Sprintf("http-%x", sha256.Sum256(fmt.Appendf(nil, "%s %s %s", id, c.r.Method, c.r.URL.Path)))
-	content := fmt.Sprintf("%.16x ", sha256.Sum256(c.body))
+	bodyHash := fmt.Sprintf("%.16x ", sha256.Sum256(c.body))
 	if note != "" {
-		note = content + note
+		note = bodyHash + note
 	}
 	stored, err := c.farm.Receipt(c.ctx, key, note)
-	first, same := strings.CutPrefix(stored, content)
-	if stored != "" && !same {
+	first, sameBody := strings.CutPrefix(stored, bodyHash)
+	if stored != "" && !sameBody {
 		return "", refuse(http.StatusConflict, "farm has accepted an earlier request with this Idempotency-Key and another body: "+
 			"use another key only for a new change, because the same change would then be made twice")
 	}
@@ -45,20 +45,20 @@ func (c *call) receipt(note string) (string, error) {
 // once calls change, unless an earlier request with the same Idempotency-Key has done that
 // successfully.
 func (c *call) once(change func() error) error {
-	if note, err := c.receipt(""); err != nil || note != "" {
+	if earlier, err := c.loadOrStoreReceipt(""); err != nil || earlier != "" {
 		return err
 	}
 	if err := change(); err != nil {
 		return err
 	}
-	_, err := c.receipt("done")
+	_, err := c.loadOrStoreReceipt("done")
 	return err
 }
 
-// jobRun is the state of a job that a repeated request compares: the time of creation tells the job
-// from others that had its ID, and the retries show whether somebody has continued it. It is zero
-// if there is no such job.
-type jobRun struct {
+// jobMarker is the state of a job that a repeated request compares: the time of creation tells the
+// job from others that had its ID, and the retries show whether somebody has continued it. It is
+// zero if there is no such job.
+type jobMarker struct {
 	created int64
 	retries uint64 // of the job, or of its whole pipeline
 
@@ -73,23 +73,23 @@ func retriesOf(job *tasks.Job) (sum uint64) {
 	return max(sum, job.Retries)
 }
 
-// jobRunNote is the format of a jobRun in a receipt.
-const jobRunNote = "%d %d"
+// jobMarkerFormat is the format of a jobMarker in a receipt.
+const jobMarkerFormat = "%d %d"
 
 // jobAtFirstRequest returns two states of the job in the path: as the first request with this
 // Idempotency-Key has found it, and as it is now. A repetition must act only on the first state. So
 // it can complete a request that was interrupted, but does not cancel a job that was retried since.
-func (c *call) jobAtFirstRequest() (first, now jobRun, err error) {
+func (c *call) jobAtFirstRequest() (first, now jobMarker, err error) {
 	job, err := c.farm.InspectJob(c.ctx, c.r.PathValue("id"))
 	switch {
 	case err == nil:
-		now = jobRun{created: job.Created.UnixNano(), retries: retriesOf(job), inPipeline: len(job.Stages()) > 0}
+		now = jobMarker{created: job.Created.UnixNano(), retries: retriesOf(job), inPipeline: len(job.Stages()) > 0}
 	case !errors.Is(err, tasks.ErrNotFound):
 		return first, now, err
 	}
-	note, err := c.receipt(fmt.Sprintf(jobRunNote, now.created, now.retries))
+	note, err := c.loadOrStoreReceipt(fmt.Sprintf(jobMarkerFormat, now.created, now.retries))
 	if err == nil {
-		_, err = fmt.Sscanf(note, jobRunNote, &first.created, &first.retries)
+		_, err = fmt.Sscanf(note, jobMarkerFormat, &first.created, &first.retries)
 	}
 	return first, now, err
 }
@@ -114,16 +114,19 @@ func (c *call) compareWithJob(ctx context.Context, run *tasks.MapRun, spec *task
 	if err := run.Check(ctx); err != nil {
 		return false, err
 	}
-	keyed := c.r.Header.Get("Idempotency-Key") != ""
-	done = keyed && hasWholeRequest(job, spec)
+	hasIdempotencyKey := c.r.Header.Get("Idempotency-Key") != ""
+	done = hasIdempotencyKey && hasWholeRequest(job, spec)
 	existing, err := c.farm.MapOptions(ctx, run.ID)
 	if existing == nil {
 		return done, err
 	}
-	if spec.Call != "" { // below feature level 10, splitting a task raises its priority
+	// Below feature level 10, the farm raises the priority of a task that it splits. That
+	// difference is no conflict.
+	if spec.Call != "" {
 		existing.Priority = min(existing.Priority, spec.Priority)
 	}
-	mayRaise := !keyed && job.State == "cancelled"
+	// A request with only the field id can continue a cancelled job with higher limits.
+	mayRaise := !hasIdempotencyKey && job.State == "cancelled"
 	accept := func(has, wants *taskopts.Values) { acceptLimits(has, wants, job, mayRaise) }
 	return done, compareOptions(warning.ExistingID("job", run.ID, job.State), existing, taskopts.Of(spec), len(spec.Command) > 0, accept)
 }
@@ -132,9 +135,9 @@ func (c *call) compareWithJob(ctx context.Context, run *tasks.MapRun, spec *task
 // inputs or has stopped, and it has the limits that the request asks for.
 func hasWholeRequest(job *tasks.Job, spec *tasks.Map) bool {
 	// In a request, 0 keeps the job's limit and -1 removes it. A job without a limit has 0.
-	has := func(limit, asked int) bool { return asked == 0 || max(asked, 0) == limit }
+	hasLimit := func(limit, asked int) bool { return asked == 0 || max(asked, 0) == limit }
 	hasInputs := job.Incomplete == "" || job.Stopped != ""
-	return hasInputs && has(job.StopAfter, spec.StopAfter) && has(job.Concurrency, spec.Concurrency)
+	return hasInputs && hasLimit(job.StopAfter, spec.StopAfter) && hasLimit(job.Concurrency, spec.Concurrency)
 }
 
 // acceptLimits copies limits from wants, the options of a request, to has, the options of its job,
@@ -143,7 +146,7 @@ func hasWholeRequest(job *tasks.Job, spec *tasks.Map) bool {
 // since the first request.
 func acceptLimits(has, wants *taskopts.Values, job *tasks.Job, mayRaise bool) {
 	isCommand := job.Command != ""
-	accepts := func(order int) bool {
+	accepts := func(order int) bool { // order is positive if the request wants more than the job has
 		isRaise := order > 0 && mayRaise
 		wasRaised := order < 0 && job.Retries > 0
 		return isRaise || wasRaised
@@ -160,7 +163,8 @@ func acceptLimits(has, wants *taskopts.Values, job *tasks.Job, mayRaise bool) {
 	if accepts(cmp.Compare(wants.Retries, has.Retries)) {
 		has.Retries = wants.Retries
 	}
-	if has.Retries == wants.Retries && (has.Backoff == 0 || wants.Backoff == 0) { // only tasks that began with retries have a backoff
+	// Only tasks that began with retries have a backoff, so a missing backoff is no conflict.
+	if has.Retries == wants.Retries && (has.Backoff == 0 || wants.Backoff == 0) {
 		has.Backoff, has.BackoffMax = wants.Backoff, wants.BackoffMax
 	}
 }

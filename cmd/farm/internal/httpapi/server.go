@@ -2,7 +2,9 @@
 // the farm: it carries out each request through package tasks, with the token of that request. It
 // never grants a right, and never uses a token of the user who runs it.
 //
-// docs/reference/openapi.yaml describes the routes.
+// Server.serve takes each request through the same stages. It finds the client for the token
+// (clients.go), receives the body (body.go) within the node's budgets (budget.go), and then calls
+// the function that the table routes names. docs/reference/openapi.yaml describes the routes.
 package httpapi
 
 //go:generate go test -count=1 -vet=off -run TestSchemas -update
@@ -27,8 +29,8 @@ const Prefix = "/v1/"
 const (
 	MaxWait = 10 * time.Minute // greatest value of the parameter wait
 
-	farmTime     = 30 * time.Second // for the answer of the farm, in addition to the wait
-	transferTime = time.Minute      // for sending an answer
+	farmTimeout     = 30 * time.Second // for the answer of the farm, in addition to the wait
+	transferTimeout = time.Minute      // for sending an answer
 )
 
 // Setup configures a Server.
@@ -108,6 +110,7 @@ func New(ctx context.Context, setup Setup) *Server {
 		})
 		methods[rt.path] = append(methods[rt.path], rt.method)
 	}
+	// These less specific patterns answer a wrong method or path with JSON.
 	for path, allowed := range methods {
 		s.mux.HandleFunc(Prefix+path, func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Allow", strings.Join(withHead(allowed), ", "))
@@ -147,7 +150,8 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // read.
 func fromWebPage(r *http.Request) bool {
 	site := r.Header.Get("Sec-Fetch-Site")
-	return r.Header["Origin"] != nil || r.Header["Referer"] != nil || site != "" && site != "none"
+	hasSite := site != "" && site != "none" // "none" means that the user has entered the URL
+	return r.Header["Origin"] != nil || r.Header["Referer"] != nil || hasSite
 }
 
 // serve checks the token and its role before it reads the body.
@@ -160,20 +164,20 @@ func (s *Server) serve(rt route, w http.ResponseWriter, r *http.Request, body *r
 	if err := c.readQuery(rt.parameters); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), c.wait+farmTime)
+	ctx, cancel := context.WithTimeout(r.Context(), c.wait+farmTimeout)
 	defer cancel()
-	client, err := s.clients.take(ctx, token)
+	client, err := s.clients.acquire(ctx, token)
 	if err != nil {
 		return err
 	}
 	defer s.clients.release(client)
-	return s.clients.explain(r.Context(), client, c.carryOut(rt, client))
+	return s.clients.checkRevoked(r.Context(), client, c.serveRoute(rt, client))
 }
 
-// carryOut serves the request of a token that the farm has accepted.
-func (c *call) carryOut(rt route, client *client) error {
+// serveRoute serves the request of a token that the farm has accepted.
+func (c *call) serveRoute(rt route, client *client) error {
 	if rt.method != http.MethodGet {
-		if err := client.mayChange(rt); err != nil {
+		if err := client.checkRole(rt); err != nil {
 			return err
 		}
 	}
@@ -183,8 +187,9 @@ func (c *call) carryOut(rt route, client *client) error {
 	if err := c.receiveBody(rt); err != nil {
 		return err
 	}
+	// The time for the farm begins only now, because the body can have taken long.
 	var cancel context.CancelFunc
-	c.ctx, cancel = context.WithTimeout(c.r.Context(), c.wait+farmTime)
+	c.ctx, cancel = context.WithTimeout(c.r.Context(), c.wait+farmTimeout)
 	defer cancel()
 	return rt.serve(c)
 }
@@ -202,7 +207,7 @@ func (s *Server) tokenOf(r *http.Request) (string, error) {
 		return "", nil
 	case !strings.EqualFold(scheme, "Bearer") || token == "":
 		return "", errUnauthenticated
-	case !isPrivate(r):
+	case !hasSecureTransport(r):
 		return "", refuse(http.StatusForbidden, "a token must not travel in plain text: use https, and replace this token")
 	}
 	return token, nil
@@ -212,15 +217,18 @@ func (s *Server) tokenOf(r *http.Request) (string, error) {
 // rebinding, in which the name of a foreign site leads to this server.
 func (s *Server) knowsHost(host string) bool {
 	_, err := netip.ParseAddr(host)
-	return err == nil || host == "localhost" || host != "" && host == s.host
+	isIP := err == nil
+	return isIP || host == "localhost" || (host != "" && host == s.host)
 }
 
-// isPrivate reports whether a request has crossed no network in plain text, as far as a proxy
-// tells.
-func isPrivate(r *http.Request) bool {
+// hasSecureTransport reports whether a request has crossed no network in plain text, as far as a
+// proxy tells.
+func hasSecureTransport(r *http.Request) bool {
 	from, err := netip.ParseAddrPort(r.RemoteAddr)
-	return (r.TLS != nil || err == nil && from.Addr().IsLoopback()) && !strings.EqualFold(r.Header.Get("X-Forwarded-Proto"), "http")
+	isLoopback := err == nil && from.Addr().IsLoopback()
+	proxyGotPlainText := strings.EqualFold(r.Header.Get("X-Forwarded-Proto"), "http")
+	return (r.TLS != nil || isLoopback) && !proxyGotPlainText
 }
 
 // errUnauthenticated is the answer to a request whose token is missing, wrong, expired or revoked.
-var errUnauthenticated = &refusal{http.StatusUnauthorized, `send the header "Authorization: Bearer TOKEN" with a valid token from "farm token create"; one that has expired or was revoked is not valid`}
+var errUnauthenticated = &statusError{http.StatusUnauthorized, `send the header "Authorization: Bearer TOKEN" with a valid token from "farm token create"; one that has expired or was revoked is not valid`}

@@ -76,8 +76,9 @@ func startJob(c *call) error {
 		return err
 	}
 	c.w.Header().Set("Location", Prefix+"jobs/"+url.PathEscape(id))
+	// The start can have used up the timeout, so the wait gets a new one.
 	var cancel context.CancelFunc
-	c.ctx, cancel = context.WithTimeout(c.r.Context(), c.wait+farmTime)
+	c.ctx, cancel = context.WithTimeout(c.r.Context(), c.wait+farmTimeout)
 	defer cancel()
 	job, err := c.jobAfterWait(id)
 	if err != nil {
@@ -100,23 +101,24 @@ func (c *call) receiveJob() (string, error) {
 			return "", err
 		}
 	}
-	var s JobStart
-	if err := c.decode(&s); err != nil {
+	var request JobStart
+	if err := c.decode(&request); err != nil {
 		return "", err
 	}
-	spec, inputs, err := s.toMap(files)
+	spec, inputs, err := request.toMap(files)
 	if err != nil {
 		return "", err
 	}
-	if spec.ID, err = c.chooseID(s.ID); err != nil {
+	if spec.ID, err = c.chooseID(request.ID); err != nil {
 		return "", err
 	}
 	// Fix the number of inputs in a task, because a repeated request can run beside the first one,
 	// and must submit the same tasks.
 	if spec.Call != "" {
-		spec.Chunk = cmp.Or(spec.Chunk, min(max(c.countInputs(&spec, inputs)/tasksPerJob, 1), tasks.MaxChunk))
+		inputsPerTask := max(c.countInputs(&spec, inputs)/tasksPerJob, 1)
+		spec.Chunk = cmp.Or(spec.Chunk, min(inputsPerTask, tasks.MaxChunk))
 	}
-	// Nil for a stage, whose inputs come from earlier jobs.
+	// The sequence stays nil for a stage of a pipeline, whose inputs come from earlier jobs.
 	var sequence iter.Seq2[json.RawMessage, error]
 	if inputs != nil {
 		sequence = inputs.compacted
@@ -125,6 +127,8 @@ func (c *call) receiveJob() (string, error) {
 	if err := c.verify(run, &spec); err != nil {
 		return "", err
 	}
+	// With the cause ErrDetached, a timeout leaves the job running, so a repetition can continue
+	// it.
 	ctx, cancel := context.WithTimeoutCause(context.WithoutCancel(c.ctx), MaxStartTime, tasks.ErrDetached)
 	defer cancel()
 	done, err := c.compareWithJob(ctx, run, &spec)
@@ -150,9 +154,9 @@ func (c *call) receiveJob() (string, error) {
 }
 
 // countInputs returns the number of a map's inputs.
-func (c *call) countInputs(spec *tasks.Map, own jsonList) int {
+func (c *call) countInputs(spec *tasks.Map, inputs jsonList) int {
 	if len(spec.From) == 0 {
-		return own.len()
+		return inputs.len()
 	}
 	earlier, err := c.farm.JobHandle(spec.From[0]).Get(c.ctx)
 	if err != nil { // the map reports it
@@ -209,7 +213,7 @@ func isOnlyForTasks(field string) bool {
 	return field == "UniqueWhile" || slices.ContainsFunc(taskopts.Table, func(row taskopts.Option) bool { return row.Name == field && row.NoMap })
 }
 
-// stopAfter returns Map.StopAfter.
+// stopAfter returns the number of failures that stops the job, from stop_after or max_failures.
 func (s *JobStart) stopAfter() int {
 	switch {
 	case s.MaxFailures == nil:
@@ -220,44 +224,44 @@ func (s *JobStart) stopAfter() int {
 	return *s.MaxFailures + 1
 }
 
-// toMap returns the map and its inputs.
-func (s *JobStart) toMap(files *archive) (m tasks.Map, inputs jsonList, err error) {
+// toMap checks the request, and returns the description of its job and the inputs.
+func (s *JobStart) toMap(files *archive) (spec tasks.Map, inputs jsonList, err error) {
 	if err := s.check(); err != nil {
-		return m, nil, err
+		return spec, nil, err
 	}
-	ofTasks := s.JSON
-	ofTasks.After = nil // in a job, it names jobs and not tasks
-	options, err := readOptions(&ofTasks)
+	taskOptions := s.JSON
+	taskOptions.After = nil // in a job, it names jobs and not tasks
+	options, err := readOptions(&taskOptions)
 	if err != nil {
-		return m, nil, err
+		return spec, nil, err
 	}
 	if err := options.Check(); err != nil {
-		return m, nil, badRequest("%v", err)
+		return spec, nil, badRequest("%v", err)
 	}
 	// IgnoreExported keeps the node's own environment out of the check of a command's variables.
-	m = tasks.Map{Source: s.Source, Call: s.Call, Handler: s.Handler, Command: s.Command, Shell: s.Shell, Bash: s.Bash, Env: s.Env, Grants: s.Uses, Args: s.Args,
+	spec = tasks.Map{Source: s.Source, Call: s.Call, Handler: s.Handler, Command: s.Command, Shell: s.Shell, Bash: s.Bash, Env: s.Env, Grants: s.Uses, Args: s.Args,
 		Engine: s.Engine, Strict: s.Strict, KeepFailedFiles: s.KeepFailedFiles, Reuse: s.Reuse,
 		From: s.From, FromAll: s.FromAll, After: s.After,
 		Chunk: s.Chunk, Concurrency: s.Concurrency, StopAfter: s.stopAfter(), Speculate: s.Speculate,
 		FoldNamespace: s.FoldNamespace, FoldCall: s.FoldCall, FoldAnyOrder: s.FoldAnyOrder, Continue: s.FoldContinue, IgnoreExported: true}
 	if s.KeepFiles != nil {
-		m.KeepFiles, m.DiscardFiles = *s.KeepFiles, !*s.KeepFiles
+		spec.KeepFiles, spec.DiscardFiles = *s.KeepFiles, !*s.KeepFiles
 	}
-	optionsToMap.Copy(&m, options)
+	optionsToMap.Copy(&spec, options)
 	inputs = s.Inputs
 	if s.Files != nil {
-		inputs, _ = json.Marshal(s.Files) // texts always have JSON
+		inputs, _ = json.Marshal(s.Files) // encoding strings cannot fail
 	}
 	switch {
 	case len(s.Command) == 0:
-		m.Files, err = files.contents()
-		return m, inputs, err
+		spec.Files, err = files.contents()
+		return spec, inputs, err
 	case len(s.Files) > 0:
-		m.InputFiles = tasks.InputIsPath
+		spec.InputFiles = tasks.InputIsPath
 	case len(s.Attach) > 0:
-		m.InputFiles = s.attachedFiles
+		spec.InputFiles = s.attachedFiles
 	}
-	return m, inputs, files.supply(&m, inputs)
+	return spec, inputs, files.supply(&spec, inputs)
 }
 
 // attachedFiles returns the paths in the members of an input that Attach names.

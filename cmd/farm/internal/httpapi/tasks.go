@@ -45,84 +45,84 @@ type TaskPage struct {
 var optionsToTask = taskopts.NewCopier[tasks.Task, taskopts.Values]()
 
 func submitTask(c *call) error {
-	var s Submission
-	if err := c.decode(&s); err != nil {
+	var request Submission
+	if err := c.decode(&request); err != nil {
 		return err
 	}
-	options, err := readOptions(&s.JSON)
+	options, err := readOptions(&request.JSON)
 	if err != nil {
 		return err
 	}
-	options.At = s.NotBefore
+	options.At = request.NotBefore
 	// IgnoreExported keeps the node's own environment out of the check of a command's variables.
-	t := tasks.Task{ID: s.ID, Source: s.Source, Namespace: s.Namespace, Engine: s.Engine, Call: s.Call, Inputs: s.Inputs.slice(), Handler: s.Handler, Input: s.Input,
-		Command: s.Command, Env: s.Env, IgnoreExported: true, Args: s.Args}
-	optionsToTask.Copy(&t, options)
-	return c.submit(t)
+	task := tasks.Task{ID: request.ID, Source: request.Source, Namespace: request.Namespace, Engine: request.Engine, Call: request.Call, Inputs: request.Inputs.slice(), Handler: request.Handler, Input: request.Input,
+		Command: request.Command, Env: request.Env, IgnoreExported: true, Args: request.Args}
+	optionsToTask.Copy(&task, options)
+	return c.submit(task)
 }
 
 // checkTask returns an error if the fields of a task do not suit each other, or are too large.
-func checkTask(t tasks.Task) error {
+func checkTask(task tasks.Task) error {
 	switch {
-	case t.Source == "" && t.Call == "" && t.Handler == "" && len(t.Command) == 0:
+	case task.Source == "" && task.Call == "" && task.Handler == "" && len(task.Command) == 0:
 		return badRequest("the task has nothing to run: it needs source, call, handler or command")
-	case len(t.Inputs) > 0 && t.Call == "":
+	case len(task.Inputs) > 0 && task.Call == "":
 		return badRequest("the field inputs needs call, the function to call for each of them; a handler has input instead")
-	case t.Call != "" && t.Handler == "" && t.Input != nil:
+	case task.Call != "" && task.Handler == "" && task.Input != nil:
 		return badRequest("the field input is for a handler; a function or method has the list inputs instead")
-	case len(t.Command) > 0 && t.Input != nil && string(t.Input) != "null":
+	case len(task.Command) > 0 && task.Input != nil && string(task.Input) != "null":
 		return badRequest("a command does not get the field input: write the value into command or env, or start a job with placeholders")
-	case t.Inputs != nil && len(t.Inputs) == 0 && t.Call != "":
+	case task.Inputs != nil && len(task.Inputs) == 0 && task.Call != "":
 		return badRequest("the field inputs is empty; to call the function once without arguments, leave it out")
-	case size(t) > MaxTaskBytes:
-		return refuse(http.StatusRequestEntityTooLarge, "the code, inputs and arguments of the task have %d bytes, the limit is %d", size(t), MaxTaskBytes)
-	case len(t.Input) > tasks.MaxInput:
-		return refuse(http.StatusRequestEntityTooLarge, "the input has %d bytes, the limit is %d", len(t.Input), tasks.MaxInput)
+	case taskBytes(task) > MaxTaskBytes:
+		return refuse(http.StatusRequestEntityTooLarge, "the code, inputs and arguments of the task have %d bytes, the limit is %d", taskBytes(task), MaxTaskBytes)
+	case len(task.Input) > tasks.MaxInput:
+		return refuse(http.StatusRequestEntityTooLarge, "the input has %d bytes, the limit is %d", len(task.Input), tasks.MaxInput)
 	}
 	// A command with a relative path would travel with the task, from the disk of this node.
-	if len(t.Command) > 0 && strings.Contains(t.Command[0], "/") && !path.IsAbs(t.Command[0]) {
-		return badRequest("the command %s has a relative path, but only a job can have files: start one, or name a program that the workers have", names.Quote(t.Command[0]))
+	if len(task.Command) > 0 && strings.Contains(task.Command[0], "/") && !path.IsAbs(task.Command[0]) {
+		return badRequest("the command %s has a relative path, but only a job can have files: start one, or name a program that the workers have", names.Quote(task.Command[0]))
 	}
 	return nil
 }
 
 // submit submits a task, and answers with it.
-func (c *call) submit(t tasks.Task) error {
-	id, err := c.chooseID(t.ID)
+func (c *call) submit(task tasks.Task) error {
+	id, err := c.chooseID(task.ID)
 	if err != nil {
 		return err
 	}
-	if err := checkTask(t); err != nil {
+	if err := checkTask(task); err != nil {
 		return err
 	}
-	t.ID = id
-	h, err := c.send(t)
+	task.ID = id
+	submitted, err := c.send(task)
 	if err != nil {
 		return err
 	}
-	if id != "" && h.Existing != "" { // a task with this ID existed already
-		if err := c.compareWithTask(&t); err != nil {
+	if id != "" && submitted.Existing != "" { // a task with this ID existed already
+		if err := c.compareWithTask(&task); err != nil {
 			return err
 		}
 	}
-	if h.Duplicate && c.wait > 0 { // another task holds the unique key, and h names it
-		if err := view.CheckKeyOwner(c.ctx, h, &t); err != nil {
+	if submitted.Duplicate && c.wait > 0 { // another task holds the unique key, and submitted is that task
+		if err := view.CheckKeyOwner(c.ctx, submitted, &task); err != nil {
 			return err
 		}
 	}
-	c.w.Header().Set("Location", Prefix+"tasks/"+url.PathEscape(h.ID)) // also after an error, because the task exists
-	info, err := c.awaitTask(h.ID, t.Call, h.Wait)
+	c.w.Header().Set("Location", Prefix+"tasks/"+url.PathEscape(submitted.ID)) // also after an error, because the task exists
+	info, err := c.awaitTask(submitted.ID, task.Call, submitted.Wait)
 	if err != nil {
 		return err
 	}
-	info.Duplicate = h.Duplicate
+	info.Duplicate = submitted.Duplicate
 	answer := view.Task(info)
-	// Without an ID of the caller, an existing task can only come from this request, which the
-	// client has repeated after an election.
+	// Report an existing task only if the caller has chosen the ID. Otherwise the task comes from
+	// this very request, which package tasks has repeated after an election.
 	if id != "" {
-		answer.Existing = string(h.Existing)
+		answer.Existing = string(submitted.Existing)
 	}
-	if h.Duplicate {
+	if submitted.Duplicate {
 		return writeJSON(c.w, http.StatusOK, answer)
 	}
 	return writeJSON(c.w, http.StatusCreated, answer)
@@ -134,55 +134,55 @@ func (c *call) submit(t tasks.Task) error {
 const maxLingeringBody = 1 << 10
 
 // send passes a task to the farm. If the request waits, a quick task can end before send returns.
-func (c *call) send(t tasks.Task) (*tasks.Submitted, error) {
+func (c *call) send(task tasks.Task) (*tasks.Submitted, error) {
 	ctx := c.ctx
 	if c.r.Header.Get("Idempotency-Key") != "" {
 		ctx = taskopts.WithoutReceipt(ctx) // the namespace need not remember an idempotency key
 	}
 	if c.wait == 0 {
-		return c.farm.Submit(ctx, t)
+		return c.farm.Submit(ctx, task)
 	}
 	// Some submissions must not linger. After an election, the client repeats a submission that has
 	// no answer yet. A task with a short Keep can have expired by then, and would run again. A task
 	// with an ID would be found by its own repetition, so the first request would look like a
-	// second one.
-	if t.Keep != 0 || t.ID != "" || len(c.body) > maxLingeringBody {
-		return c.farm.Submit(taskopts.Awaited(ctx), t)
+	// second one. A large body must keep its memory until the farm answers.
+	if task.Keep != 0 || task.ID != "" || len(c.body) > maxLingeringBody {
+		return c.farm.Submit(taskopts.Awaited(ctx), task)
 	}
 	c.dropBody()
 	linger := min(c.wait/2, taskopts.MaxLinger)
 	began := time.Now()
-	h, err := c.farm.Submit(taskopts.Lingering(ctx, linger), t)
+	submitted, err := c.farm.Submit(taskopts.Lingering(ctx, linger), task)
 	c.wait -= min(time.Since(began), linger)
-	return h, err
+	return submitted, err
 }
 
-// MaxTaskBytes is the size of the code, the inputs and the arguments of a task. The farm has the
-// same limit.
+// MaxTaskBytes is the greatest size of the code, the inputs and the arguments of a task. The farm
+// has the same limit.
 const MaxTaskBytes = 1 << 20
 
-func size(t tasks.Task) int {
-	n := len(t.Source) + len(t.Input)
-	for _, input := range t.Inputs {
+func taskBytes(task tasks.Task) int {
+	n := len(task.Source) + len(task.Input)
+	for _, input := range task.Inputs {
 		n += len(input)
 	}
-	for name, value := range t.Args {
+	for name, value := range task.Args {
 		n += len(name) + len(value)
 	}
 	return n
 }
 
-// awaitTask waits for a task if the request asks for that, and returns it. submittedCall is
-// Task.Call if this request has submitted the task.
+// awaitTask waits for a task if the request asks for that, and returns the task even if it has not
+// ended. submittedCall is Task.Call if this request has submitted the task. If that is a method and
+// the wait ends first, the farm learns that its caller no longer waits.
 func (c *call) awaitTask(id, submittedCall string, wait func(context.Context) (*tasks.Info, error)) (*tasks.Info, error) {
 	var info *tasks.Info
 	err := c.await(func(ctx context.Context) (err error) {
 		info, err = wait(memory.ForResults(ctx, c.reserveResult))
 		if info != nil {
-			err = nil // info has the error of the task
-		} else {
-			taskopts.LeaveTask(ctx, id, submittedCall, c.farm.Detach)
+			return nil // info has the error of the task
 		}
+		taskopts.LeaveTask(ctx, id, submittedCall, c.farm.Detach)
 		return err
 	})
 	if err == nil && info == nil {
@@ -245,26 +245,26 @@ var states = []tasks.State{tasks.Queued, tasks.Running, tasks.Succeeded, tasks.F
 var taskStates = append(slices.Clip(states), tasks.Unheard, tasks.Unconfirmed)
 
 func listTasks(c *call) error {
-	q := c.query
-	f := tasks.Filter{State: tasks.State(q.Get("state")), Queue: q.Get("queue"), Key: q.Get("key"), Namespace: q.Get("namespace"), Job: q.Get("job"),
-		Handler: q.Get("handler"), Method: q.Get("method"), Source: q.Get("source")}
-	if f.State != "" && !slices.Contains(taskStates, f.State) {
-		return badRequest("state is %s, but must be one of %v", names.Quote(string(f.State)), taskStates)
+	query := c.query
+	filter := tasks.Filter{State: tasks.State(query.Get("state")), Queue: query.Get("queue"), Key: query.Get("key"), Namespace: query.Get("namespace"), Job: query.Get("job"),
+		Handler: query.Get("handler"), Method: query.Get("method"), Source: query.Get("source")}
+	if filter.State != "" && !slices.Contains(taskStates, filter.State) {
+		return badRequest("state is %s, but must be one of %v", names.Quote(string(filter.State)), taskStates)
 	}
 	var err error
-	if f.Limit, err = c.limit(); err != nil {
+	if filter.Limit, err = c.limit(); err != nil {
 		return err
 	}
 	return c.answerLarge(c.budgets.lookups, func() (any, error) {
-		found, err := c.farm.Search(c.ctx, f, q.Get("cursor"))
+		found, err := c.farm.Search(c.ctx, filter, query.Get("cursor"))
 		if err != nil {
 			return nil, err
 		}
 		page := TaskPage{Tasks: []view.TaskJSON{}, Next: found.Next, Indexing: found.Indexing}
 		for _, info := range found.Tasks {
-			t := view.Task(info)
-			t.Stdout, t.Stderr = nil, nil // a list does not know the output
-			page.Tasks = append(page.Tasks, t)
+			listed := view.Task(info)
+			listed.Stdout, listed.Stderr = nil, nil // a list does not know the output
+			page.Tasks = append(page.Tasks, listed)
 		}
 		return page, nil
 	})

@@ -12,8 +12,8 @@ import (
 // Nodes and package tasks word their remedies for the command line. An answer names the fields of a
 // request instead. Only whole phrases change, so the command lines of users stay as they are.
 
-// phrases has each phrase with its replacement.
-var phrases = sync.OnceValue(func() *strings.Replacer {
+// phraseReplacer has each phrase with its replacement.
+var phraseReplacer = sync.OnceValue(func() *strings.Replacer {
 	return strings.NewReplacer(
 		"--max-failures (StopAfter), or -1", "stop_after, or -1",
 		"--fail-after-losses (FailAfterLosses)", "fail_after_losses",
@@ -32,17 +32,17 @@ var repeatedCommand = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`(?:if its command has ended, repeat it|repeat its command) with "--id [^"]+"`)
 })
 
-// inOwnTerms returns a message of farm with the names that requests have.
-func inOwnTerms(message string) string {
-	return phrases().Replace(repeatedCommand().ReplaceAllLiteralString(message, "repeat its request with the field id"))
+// rewordForHTTP returns a message of farm with the names that requests have.
+func rewordForHTTP(message string) string {
+	return phraseReplacer().Replace(repeatedCommand().ReplaceAllLiteralString(message, "repeat its request with the field id"))
 }
 
 // jobAnswer returns a job for an answer.
 func jobAnswer(job *tasks.Job) view.JobJSON {
-	j := view.Job(job)
-	j.Incomplete, j.Stopped = inOwnTerms(j.Incomplete), inOwnTerms(j.Stopped)
-	if j.Waiting != nil {
-		j.Waiting.Remedy = inOwnTerms(j.Waiting.Remedy)
+	answer := view.Job(job)
+	answer.Incomplete, answer.Stopped = rewordForHTTP(answer.Incomplete), rewordForHTTP(answer.Stopped)
+	if answer.Waiting != nil {
+		answer.Waiting.Remedy = rewordForHTTP(answer.Waiting.Remedy)
 	}
-	return j
+	return answer
 }

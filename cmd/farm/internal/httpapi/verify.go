@@ -41,8 +41,9 @@ func (c *call) verify(run *tasks.MapRun, spec *tasks.Map) error {
 	return err
 }
 
-// toleratesUnfit reports whether an input that cannot fit gets a warning instead of status 400.
-// That is the case if the request has max_failures or stop_after, or if the job exists already.
+// toleratesUnfit reports whether an input that does not fit the function gets a warning instead of
+// status 400. That is the case if the request has max_failures or stop_after, or if the job exists
+// already.
 func (c *call) toleratesUnfit(ctx context.Context, id string, spec *tasks.Map) bool {
 	if spec.StopAfter != 0 {
 		return true

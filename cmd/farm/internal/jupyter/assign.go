@@ -13,7 +13,7 @@ import (
 // same time.
 const nextSuffix = "Next_"
 
-// assign gives a value to a variable, as a cell would. The scope describes the namespace before the
+// assign gives a value to a variable, as a cell would. before describes the namespace before the
 // assignment. declaration is the source that gives the variable a new type, or empty if the type
 // stays. The function set stores the value in the named variable, which has the right type and
 // shares no memory with others. After a failure, the variable has its old type and value.
@@ -37,22 +37,22 @@ func (s *scope) sharesMemory(name string) bool {
 
 // declareAndSet is assign for a variable that gets a new type.
 func (r *run) declareAndSet(ns, name, declaration string, set func(variable string) error) error {
-	in := r.conn.Namespace(ns)
-	old, err := in.Show(r.work)
+	target := r.conn.Namespace(ns)
+	old, err := target.Show(r.workCtx)
 	if err != nil && !errors.Is(err, tasks.ErrNotFound) {
 		return err
 	}
 	declared, err := r.runTask(ns, declaration, ignoreEvent)
 	if err != nil {
-		return r.explain(err, ns, declaration)
+		return r.explainTask(err, ns, declaration)
 	}
 	if err = set(name); err != nil {
 		// Take the declaration back, unless other changes have followed it.
-		if old == nil {
-			return errors.Join(err, in.Delete(r.wait, name))
+		if old == nil { // the declaration has created the namespace
+			return errors.Join(err, target.Delete(r.waitCtx, name))
 		}
-		if now, _ := in.Show(r.wait); now != nil && now.Version == old.Version+1 {
-			return errors.Join(err, in.Restore(r.wait, old.Version))
+		if current, _ := target.Show(r.waitCtx); current != nil && current.Version == old.Version+1 {
+			return errors.Join(err, target.Restore(r.waitCtx, old.Version))
 		}
 	}
 	r.showRemoved(ns, declared)
@@ -63,21 +63,23 @@ func (r *run) declareAndSet(ns, name, declaration string, set func(variable stri
 // variable, because a new declaration would leave pointers and closures with the old variable.
 func (r *run) assignByCell(before *scope, name string, set func(variable string) error) error {
 	ns, typ := before.namespace, before.source(before.typeOf(name))
-	next := name + nextSuffix + tasks.NewID()
-	if err := r.runDeclaration(ns, fmt.Sprintf("var %s %s", next, typ)); err != nil {
+	temporary := name + nextSuffix + tasks.NewID()
+	if err := r.runDeclaration(ns, fmt.Sprintf("var %s %s", temporary, typ)); err != nil {
 		return err
 	}
-	err := set(next)
+	err := set(temporary)
 	if err == nil {
-		move := moveCell(name, next, typ)
+		move := moveCell(name, temporary, typ)
 		if _, err = r.runTask(ns, move, ignoreEvent); err != nil {
-			err = r.explain(err, ns, move)
+			err = r.explainTask(err, ns, move)
 		}
 	}
-	return errors.Join(err, r.conn.Namespace(ns).Delete(r.wait, next))
+	return errors.Join(err, r.conn.Namespace(ns).Delete(r.waitCtx, temporary))
 }
 
-// moveCell returns the cell that moves the value of a temporary variable into another one.
+// moveCell returns the cell that moves the value of a temporary variable into another variable. The
+// cell zeroes the temporary variable, so that the two share no memory afterwards.
 func moveCell(to, from, typ string) string {
-	return fmt.Sprintf("{ var %[2]sZero %[3]s; %[1]s = %[2]s; %[2]s = %[2]sZero }", to, from, typ)
+	zero := from + "Zero"
+	return fmt.Sprintf("{ var %s %s; %s = %s; %s = %s }", zero, typ, to, from, from, zero)
 }

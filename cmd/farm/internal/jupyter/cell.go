@@ -17,14 +17,14 @@ import (
 // value.
 func (r *run) runCode(s step) error {
 	printed, bar := console.NewOutput(r.io), r.out.progressBar()
-	source := assist.New(r.conn, r.name).Rasterize(r.work, s.code) // an image value becomes a picture
-	info, err := r.runTask(r.name, source, func(e tasks.Event) {
+	source := assist.New(r.conn, r.currentNamespace).Rasterize(r.workCtx, s.code) // an image value becomes a picture
+	info, err := r.runTask(r.currentNamespace, source, func(event tasks.Event) {
 		switch {
 		case r.out.batch: // a batch run prints all output at the end
-		case e.Output != nil && !r.out.isFull():
-			printed.Add(e.Output)
-		case e.Progress != nil:
-			bar.set(e.Progress.Done, e.Progress.Total, e.Progress.Message)
+		case event.Output != nil && !r.out.isFull():
+			printed.Add(event.Output)
+		case event.Progress != nil:
+			bar.set(event.Progress.Done, event.Progress.Total, event.Progress.Message)
 		}
 	})
 	if info != nil {
@@ -32,7 +32,9 @@ func (r *run) runCode(s step) error {
 	}
 	bar.remove()
 	if err != nil {
-		return r.explainInferred(r.explain(r.keepImports(err, s.code), r.name, s.code), s.code)
+		err = r.keepImports(err, s.code)
+		err = r.explainTask(err, r.currentNamespace, s.code)
+		return r.explainInferred(err, s.code)
 	}
 	if data := valueBundle(info); data != nil {
 		r.out.result(data)
@@ -47,26 +49,28 @@ func (r *run) runCode(s step) error {
 // them again.
 func (r *run) runTask(namespace, source string, observe func(tasks.Event)) (*tasks.Info, error) {
 	source = cell.Replacing(source)
-	if err := assist.CheckIn(r.work, r.conn, namespace, "", source); err != nil {
+	if err := assist.CheckIn(r.workCtx, r.conn, namespace, "", source); err != nil {
 		return nil, err
 	}
 	// An interrupt must not end the submission, because the task could then start after its
 	// cancellation.
 	id := tasks.NewID()
-	if _, err := r.conn.Submit(taskopts.Awaited(r.wait), tasks.Task{ID: id, Namespace: namespace, Source: source, Timeout: r.timeout}); err != nil {
+	if _, err := r.conn.Submit(taskopts.Awaited(r.waitCtx), tasks.Task{ID: id, Namespace: namespace, Source: source, Timeout: r.timeout}); err != nil {
 		return nil, err
 	}
-	defer context.AfterFunc(r.work, func() { _, _ = r.conn.Cancel(r.wait, id) })() // Watch reports the outcome
-	for e, err := range r.conn.Watch(r.wait, id) {
+	// An interrupt cancels the task. Watch reports the outcome.
+	stopCancelling := context.AfterFunc(r.workCtx, func() { _, _ = r.conn.Cancel(r.waitCtx, id) })
+	defer stopCancelling()
+	for event, err := range r.conn.Watch(r.waitCtx, id) {
 		switch {
 		case err != nil:
 			return nil, fmt.Errorf("%w; the cell may still take effect", err)
-		case e.Task != nil:
+		case event.Task != nil: // the task has ended
 			// Remove a task that has not compiled, so that no later retry runs it.
-			assist.RemoveTypo(r.wait, r.io, r.conn, id, e.Task.Err())
-			return e.Task, e.Task.Err()
+			assist.RemoveTypo(r.waitCtx, r.io, r.conn, id, event.Task.Err())
+			return event.Task, event.Task.Err()
 		}
-		observe(e)
+		observe(event)
 	}
 	return nil, fmt.Errorf("%w: the connection ended before task %s", tasks.ErrUnavailable, id)
 }
@@ -76,7 +80,7 @@ func (r *run) runTask(namespace, source string, observe func(tasks.Event)) (*tas
 func (r *run) runDeclaration(namespace, source string) error {
 	info, err := r.runTask(namespace, source, ignoreEvent)
 	if err != nil {
-		return r.explain(err, namespace, source)
+		return r.explainTask(err, namespace, source)
 	}
 	r.showRemoved(namespace, info)
 	return nil
@@ -86,7 +90,7 @@ func (r *run) runDeclaration(namespace, source string) error {
 // the things that the declaration has removed.
 func (r *run) showRemoved(namespace string, info *tasks.Info) {
 	label := ""
-	if namespace != r.name {
+	if namespace != r.currentNamespace {
 		label = r.label(namespace) + " "
 	}
 	console.Prefixed(r.io.Err, label, info.Stderr)

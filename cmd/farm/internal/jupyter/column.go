@@ -21,25 +21,30 @@ type column struct {
 // field has both names of a field of a struct. They are equal for the key of a map.
 type field struct{ inGo, inJSON string }
 
-// column reads VARIABLE or VARIABLE.FIELD. The field can have its name in Go or in JSON.
-func (r *run) column(path string) (column, error) {
+// readColumn reads VARIABLE or VARIABLE.FIELD. The field can have its name in Go or in JSON.
+func (r *run) readColumn(path string) (column, error) {
 	name, wanted, _ := strings.Cut(path, ".")
 	if err := checkName(name); err != nil {
 		return column{}, err
 	}
-	v, err := r.namespace().Peek(r.work, name, maxPlotted)
+	variable, err := r.namespace().Peek(r.workCtx, name, maxPlotted)
 	if err != nil {
 		return column{}, err
 	}
-	// Shown, the displayed form, would have the fields that the JSON lacks
-	if v.Warning != "" && v.Shown == "" {
-		r.io.Message("warning: %s: %s", name, v.Warning)
+	// The warning is about fields that the JSON lacks. It is needless if the variable also has a
+	// displayed form, Shown, which has these fields.
+	if variable.Warning != "" && variable.Shown == "" {
+		r.io.Message("warning: %s: %s", name, variable.Warning)
 	}
-	c := column{name, present.Value{JSON: v.JSON, Type: v.Type, Shown: v.Shown}, field{wanted, wanted}}
+	c := column{
+		variable: name,
+		value:    present.Value{JSON: variable.JSON, Type: variable.Type, Shown: variable.Shown},
+		field:    field{inGo: wanted, inJSON: wanted},
+	}
 	if wanted == "" {
 		return c, nil
 	}
-	scope, err := r.scope(r.name)
+	scope, err := r.scope(r.currentNamespace)
 	if err != nil {
 		return c, err
 	}
@@ -85,19 +90,21 @@ func fieldsOf(t types.Type, seen map[types.Type]bool) (fields []field) {
 	}
 	seen[t] = true
 	switch u := t.Underlying().(type) {
-	case *types.Map: // its columns are its keys
-	case interface{ Elem() types.Type }:
+	case *types.Map:
+		return nil // its columns are its keys
+	case interface{ Elem() types.Type }: // a slice, an array or a pointer
 		return fieldsOf(u.Elem(), seen)
 	case *types.Struct:
 		all := jsonfields.OfChecked(u)
 		slices.SortStableFunc(all, func(a, b jsonfields.Field[types.Type]) int { return cmp.Compare(len(a.Path), len(b.Path)) })
 		for _, f := range all {
-			fields = append(fields, field{f.Name, f.Key})
+			fields = append(fields, field{inGo: f.Name, inJSON: f.Key})
 		}
 	}
 	return fields
 }
 
+// texts returns the values of the column as texts, and reports whether that is possible.
 func (c column) texts() ([]string, bool) { return present.TextsOf(c.value.JSON, c.field.inJSON) }
 
 // series returns the numbers of the field, or of all fields of the variable.
@@ -114,10 +121,10 @@ func (c column) series() ([]present.Series, error) {
 	}
 	var names []string
 	hint := ""
-	for _, one := range all {
-		names = append(names, one.Name)
-		if strings.Contains(one.Name, " ") {
-			hint = fmt.Sprintf(`; a name with spaces needs quotes, as in "%s.%s"`, c.variable, one.Name)
+	for _, series := range all {
+		names = append(names, series.Name)
+		if strings.Contains(series.Name, " ") {
+			hint = fmt.Sprintf(`; a name with spaces needs quotes, as in "%s.%s"`, c.variable, series.Name)
 		}
 	}
 	return nil, fmt.Errorf("%s has no column %s with numbers; it has %s%s", c.variable, c.field.inGo, strings.Join(names, ", "), hint)

@@ -27,14 +27,14 @@ func (r *run) recordDeclared(code string) {
 	isDeclared := func(variable string, memo inferredMemo) bool {
 		return slices.Contains(names, variable) || slices.Contains(names, memo.Row)
 	}
-	n, err := r.memos(r.wait)
-	if errors.Is(err, tasks.ErrDenied) || errors.Is(err, tasks.ErrInvalid) { // %load cannot have memos either
+	memos, err := r.memos(r.waitCtx)
+	if errors.Is(err, tasks.ErrDenied) || errors.Is(err, tasks.ErrInvalid) { // %load cannot have stored memos either
 		return
 	}
 	if err == nil {
-		count := len(n.Inferred)
-		maps.DeleteFunc(n.Inferred, isDeclared)
-		if len(n.Inferred) < count {
+		count := len(memos.Inferred)
+		maps.DeleteFunc(memos.Inferred, isDeclared)
+		if len(memos.Inferred) < count { // store the memos only if they change
 			err = r.changeInferred(func(inferred map[string]inferredMemo) { maps.DeleteFunc(inferred, isDeclared) })
 		}
 	}
@@ -45,15 +45,15 @@ func (r *run) recordDeclared(code string) {
 
 // changeInferred changes memos.Inferred for the present version of the namespace.
 func (r *run) changeInferred(change func(map[string]inferredMemo)) error {
-	info, err := r.show(r.wait)
+	info, err := r.namespaceInfo(r.waitCtx)
 	if err != nil {
 		return err
 	}
-	return r.changeMemos(r.wait, func(n *memos) {
-		n.keepVersionsOf(info)
-		inferred := maps.Clone(n.Inferred)
+	return r.changeMemos(r.waitCtx, func(memos *memos) {
+		memos.keepVersionsOf(info)
+		inferred := maps.Clone(memos.Inferred)
 		change(inferred)
-		n.setInferred(info.Version, inferred)
+		memos.setInferred(info.Version, inferred)
 	})
 }
 
@@ -124,8 +124,10 @@ func topStatements(code string) (statements []string) {
 	var s scanner.Scanner
 	file := token.NewFileSet().AddFile("", -1, len(code))
 	s.Init(file, []byte(code), nil, 0)
-	for start, depth := 0, 0; ; {
-		switch at, kind, _ := s.Scan(); kind {
+	start := 0 // of the present statement
+	depth := 0 // open brackets
+	for {
+		switch pos, kind, _ := s.Scan(); kind {
 		case token.EOF:
 			return statements
 		case token.LPAREN, token.LBRACE, token.LBRACK:
@@ -134,8 +136,8 @@ func topStatements(code string) (statements []string) {
 			depth--
 		case token.SEMICOLON:
 			if depth == 0 {
-				statements = append(statements, code[start:file.Offset(at)])
-				start = file.Offset(at)
+				statements = append(statements, code[start:file.Offset(pos)])
+				start = file.Offset(pos)
 			}
 		default:
 		}

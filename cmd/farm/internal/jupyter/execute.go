@@ -25,7 +25,7 @@ const (
 
 var (
 	errInterrupted = &cellError{kind: "interrupted", message: "the cell was cancelled"}
-	// ErrDetached lets a job continue
+	// errKernelEnds includes ErrDetached, so that a job of %map continues without the kernel.
 	errKernelEnds = errors.Join(&cellError{kind: "interrupted", message: "the kernel has ended"}, tasks.ErrDetached)
 	errAbandoned  = &cellError{kind: "interrupted", message: "the kernel has stopped waiting for the farm, so the cell may still take effect"}
 )
@@ -47,71 +47,74 @@ type run struct {
 	out  *output
 	io   *console.Streams // writes to out
 
-	once    *onceMagic // nil unless a magic with --id runs
-	setters sync.Map   // *tasks.Namespace by name, for a change of all targets at once
+	once         *onceMagic // nil unless a magic with --id runs
+	jointHandles sync.Map   // *tasks.Namespace by name, for a change of all targets at once
 
-	// The first interrupt cancels the context work, and with it the cell's tasks. The second
-	// interrupt cancels the context wait, with which the kernel waits for the outcome of these
-	// tasks.
-	work, wait       context.Context
-	endWork, endWait context.CancelCauseFunc
+	// The first interrupt cancels workCtx, and with it the cell's tasks. The second interrupt
+	// cancels waitCtx, with which the kernel waits for the outcome of these tasks. Changes that
+	// must not stop halfway use waitCtx too.
+	workCtx, waitCtx       context.Context
+	cancelWork, cancelWait context.CancelCauseFunc
 }
 
 func (r *run) interrupt() {
-	if r.work.Err() != nil {
-		r.endWait(errAbandoned)
+	if r.workCtx.Err() != nil {
+		r.cancelWait(errAbandoned)
 	}
-	r.endWork(errInterrupted)
+	r.cancelWork(errInterrupted)
 }
 
-func (r *run) namespace() *tasks.Namespace { return r.conn.Namespace(r.name) }
+func (r *run) namespace() *tasks.Namespace { return r.conn.Namespace(r.currentNamespace) }
 
 // execute runs a cell, publishes its output, and returns the reply.
-func (k *kernel) execute(ctx context.Context, req *protocol.Request, c executeRequest) object {
+func (k *kernel) execute(ctx context.Context, req *protocol.Request, content executeRequest) object {
 	if req.Received.Before(k.failedAt) { // the cell was queued behind a failed cell
-		return object{"status": "aborted", "execution_count": k.count}
+		return object{"status": "aborted", "execution_count": k.executionCount}
 	}
-	if !c.Silent && (c.StoreHistory == nil || *c.StoreHistory) {
-		k.count++
+	if !content.Silent && (content.StoreHistory == nil || *content.StoreHistory) {
+		k.executionCount++
 	}
 	publish := req.Publish
-	if c.Silent {
+	if content.Silent {
 		publish = func(string, object) {}
 	}
 	// A client that can ask for no input and has no open notebook is a program such as nbconvert.
-	r := &run{notebook: k.notebook, out: newOutput(publish, k.count, k.notebook.temporary && !c.AllowStdin)}
+	isBatch := k.notebook.temporary && !content.AllowStdin
+	r := &run{notebook: k.notebook, out: newOutput(publish, k.executionCount, isBatch)}
 	r.io = &console.Streams{In: strings.NewReader(""), Out: r.out.writer("stdout"), Err: r.out.writer("stderr")}
-	r.wait, r.endWait = context.WithCancelCause(context.WithoutCancel(ctx))
-	r.work, r.endWork = context.WithCancelCause(r.wait)
-	defer r.endWait(nil)
-	defer context.AfterFunc(ctx, func() {
-		r.endWork(errKernelEnds)
-		time.AfterFunc(endTimeout, func() { r.endWait(errAbandoned) })
-	})()
+	r.waitCtx, r.cancelWait = context.WithCancelCause(context.WithoutCancel(ctx))
+	r.workCtx, r.cancelWork = context.WithCancelCause(r.waitCtx)
+	defer r.cancelWait(nil)
+	// If the kernel ends, the cell stops its work at once, and gets a moment to clean up.
+	stopWatching := context.AfterFunc(ctx, func() {
+		r.cancelWork(errKernelEnds)
+		time.AfterFunc(endTimeout, func() { r.cancelWait(errAbandoned) })
+	})
+	defer stopWatching()
 	k.running.Store(r)
 	defer k.running.Store(nil)
 
-	publish("execute_input", object{"code": c.Code, "execution_count": k.count})
-	err := k.runSteps(r, c.Code, c.Silent)
+	publish("execute_input", object{"code": content.Code, "execution_count": k.executionCount})
+	err := k.runSteps(r, content.Code, content.Silent)
 	if err == nil {
 		defer r.out.close()
-		return object{"status": "ok", "execution_count": k.count, "payload": []string{}, "user_expressions": k.evaluateAll(r, c.Expressions)}
+		return object{"status": "ok", "execution_count": k.executionCount, "payload": []string{}, "user_expressions": k.evaluateAll(r, content.Expressions)}
 	}
 	r.out.close()
 	reply := errorContent(err)
 	publish("error", reply)
-	if !c.Silent && (c.StopOnError == nil || *c.StopOnError) {
+	if !content.Silent && (content.StopOnError == nil || *content.StopOnError) {
 		select {
 		case <-time.After(abortDelay):
 		case <-ctx.Done(): // an ending kernel runs no further cells
 		}
 		k.failedAt = time.Now()
 	}
-	reply["status"], reply["execution_count"] = "error", k.count
+	reply["status"], reply["execution_count"] = "error", k.executionCount
 	return reply
 }
 
-// runSteps runs the parts of a cell in order, until one fails.
+// runSteps connects to the farm, and runs the steps of a cell in order, until one fails.
 func (k *kernel) runSteps(r *run, code string, silent bool) (err error) {
 	if len(code) > assist.MaxSource {
 		return fmt.Errorf("%w: the cell has %d bytes, the limit is %d", tasks.ErrLimit, len(code), assist.MaxSource)
@@ -132,11 +135,12 @@ func (k *kernel) runSteps(r *run, code string, silent bool) (err error) {
 		}
 	}()
 	// Get starts a local farm again if that has ended during the cell.
-	defer repeat(checkEvery, func() {
+	stopChecking := startTicker(checkInterval, func() {
 		if _, err := k.link.Get(); err != nil {
 			k.log.Message("%v", err)
 		}
-	})()
+	})
+	defer stopChecking()
 	if err := r.prepare(k.link.LocalFolder()); err != nil {
 		return err
 	}
@@ -145,9 +149,9 @@ func (k *kernel) runSteps(r *run, code string, silent bool) (err error) {
 			return err
 		}
 	}
-	return r.asOneChange(steps, func() error {
+	return r.asOneUndoUnit(steps, func() error {
 		for _, s := range steps {
-			if err := context.Cause(r.work); err != nil {
+			if err := context.Cause(r.workCtx); err != nil {
 				return err
 			}
 			if err := s.run(r); err != nil {

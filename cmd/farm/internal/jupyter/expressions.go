@@ -30,7 +30,7 @@ func (k *kernel) evaluateAll(r *run, expressions map[string]string) object {
 
 // evaluate returns the forms of an expression's value by their media types. It discards the output.
 func (k *kernel) evaluate(r *run, expression string) (data object, err error) {
-	if err := context.Cause(r.work); err != nil {
+	if err := context.Cause(r.workCtx); err != nil {
 		return nil, err
 	}
 	if _, err := parser.ParseExpr(expression); err != nil {
@@ -42,12 +42,13 @@ func (k *kernel) evaluate(r *run, expression string) (data object, err error) {
 	if err := r.prepare(k.link.LocalFolder()); err != nil {
 		return nil, err
 	}
-	info, err := r.runTask(r.name, assist.New(r.conn, r.name).Rasterize(r.work, expression), ignoreEvent)
+	info, err := r.runTask(r.currentNamespace, assist.New(r.conn, r.currentNamespace).Rasterize(r.workCtx, expression), ignoreEvent)
 	if err != nil {
-		if info != nil { // the client has its answer, so the task is no problem of the farm
-			_ = r.conn.Drop(r.wait, info.ID) // the failure matters more
+		// The client gets the error, so the farm need not keep the failed task.
+		if info != nil {
+			_ = r.conn.Drop(r.waitCtx, info.ID) // the error of the task matters more
 		}
-		return nil, r.explain(err, r.name, expression)
+		return nil, r.explainTask(err, r.currentNamespace, expression)
 	}
 	data = valueBundle(info)
 	if data == nil {

@@ -30,16 +30,16 @@ func (e *cellError) Error() string { return e.kind + ": " + e.message }
 
 // errorContent returns the content of the message that reports err.
 func errorContent(err error) object {
-	e := describe(err)
-	text := e.text
+	failure := asCellError(err)
+	text := failure.text
 	if text == "" {
-		text = e.Error()
+		text = failure.Error()
 	}
-	return object{"ename": e.kind, "evalue": shorten(e.message), "traceback": strings.Split(shorten(strings.TrimRight(text, "\n")), "\n")}
+	return object{"ename": failure.kind, "evalue": shorten(failure.message), "traceback": strings.Split(shorten(strings.TrimRight(text, "\n")), "\n")}
 }
 
-// describe returns any error as a cellError.
-func describe(err error) *cellError {
+// asCellError returns any error as a cellError.
+func asCellError(err error) *cellError {
 	if e, ok := errors.AsType[*cellError](err); ok {
 		return e
 	}
@@ -57,30 +57,30 @@ func shorten(text string) string {
 	return present.Visible(text)
 }
 
-// explain returns the failure of a task with marks in the source of its cell, and in the
+// explainTask returns the failure of a task with marks in the source of its cell, and in the
 // declarations of the namespace. It returns other errors unchanged.
-func (r *run) explain(err error, namespace, source string) error {
-	e, ok := errors.AsType[*tasks.TaskError](err)
+func (r *run) explainTask(err error, namespace, source string) error {
+	taskErr, ok := errors.AsType[*tasks.TaskError](err)
 	switch {
 	case !ok:
 		return err
-	case errors.Is(e, tasks.ErrCancelled) && r.work.Err() != nil:
+	case errors.Is(taskErr, tasks.ErrCancelled) && r.workCtx.Err() != nil:
 		return errInterrupted
 	}
-	text := r.markStack(e, namespace, source)
+	text := r.annotateStack(taskErr, namespace, source)
 	if text == "" {
-		text = assist.New(r.conn, namespace).Failure(r.wait, e, source)
+		text = assist.New(r.conn, namespace).Failure(r.waitCtx, taskErr, source)
 	}
-	if e.Kind == "timeout" {
+	if taskErr.Kind == "timeout" {
 		text += "%timeout gives cells more time.\n"
 	}
-	return &cellError{kind: e.Kind, message: e.Message, text: text}
+	return &cellError{kind: taskErr.Kind, message: taskErr.Message, text: text}
 }
 
-// markStack describes a failure with the line of source of each frame. It returns "" if the frames
-// have no exact positions, as on the engine yaegi.
-func (r *run) markStack(e *tasks.TaskError, namespace, cell string) string {
-	if len(e.Stack) == 0 {
+// annotateStack describes a failure with the line of source of each frame. It returns "" if the
+// frames have no exact positions, as on the engine yaegi.
+func (r *run) annotateStack(taskErr *tasks.TaskError, namespace, cell string) string {
+	if len(taskErr.Stack) == 0 {
 		return ""
 	}
 	// The failed cell can have declared functions itself, which the namespace has not kept.
@@ -89,26 +89,28 @@ func (r *run) markStack(e *tasks.TaskError, namespace, cell string) string {
 		return ""
 	}
 	assistant := assist.New(r.conn, namespace)
-	text := assistant.Failure(r.wait, &tasks.TaskError{Kind: e.Kind, Message: e.Message}, "")
-	frames := slices.Compact(slices.Clone(e.Stack))
+	text := assistant.Failure(r.waitCtx, &tasks.TaskError{Kind: taskErr.Kind, Message: taskErr.Message}, "")
+	frames := slices.Compact(slices.Clone(taskErr.Stack)) // a recursion repeats its frame
 	for _, frame := range frames[:min(len(frames), maxMarkedFrames)] {
 		// An exact frame has the form NAME:LINE:COLUMN.
 		parts := strings.Split(frame, ":")
 		if len(parts) != 3 {
 			return ""
 		}
-		name, source := parts[0], after.declarations[parts[0]]
+		name, column := parts[0], parts[2]
+		source := after.declarations[name]
 		line, _ := strconv.Atoi(parts[1])
 		if name == "cell" {
 			name, source = "the cell", cell
 		} else if before, _, inCell := strings.Cut(cell, source); inCell && source != "" {
 			// The function is declared in this cell, so count lines from the top of the cell.
 			skipped := strings.Count(before, "\n")
-			line, source = line+skipped, strings.Repeat("\n", skipped)+source
+			line += skipped
+			source = strings.Repeat("\n", skipped) + source
 		}
 		text += "in " + name + ":\n"
 		if source != "" { // a compile error with a position but no text prints only the marked line
-			text += assistant.Failure(r.wait, &tasks.TaskError{Kind: "compile", Message: fmt.Sprintf("%d:%s: ", line, parts[2])}, source)
+			text += assistant.Failure(r.waitCtx, &tasks.TaskError{Kind: "compile", Message: fmt.Sprintf("%d:%s: ", line, column)}, source)
 		}
 	}
 	if len(frames) > maxMarkedFrames {

@@ -50,8 +50,8 @@ func ownName(config protocol.Config) string {
 	return fmt.Sprintf("%s-%x", stemOf(config.Notebook), hash[:5])
 }
 
-// identify looks the notebook up in the user's catalog, and marks its namespaces as used.
-func (n *notebook) identify(config protocol.Config) error {
+// openCatalogEntry looks the notebook up in the user's catalog, and marks its namespaces as used.
+func (n *notebook) openCatalogEntry(config protocol.Config) error {
 	dir, err := credential.ConfigFolder()
 	if err != nil {
 		return err
@@ -71,28 +71,28 @@ func (n *notebook) identify(config protocol.Config) error {
 	if err != nil {
 		return err
 	}
-	n.own = n.prefix + n.entry.Name()
-	if err := n.markUsed(n.own); err != nil {
+	n.ownNamespace = n.prefix + n.entry.Name()
+	if err := n.markUsed(n.ownNamespace); err != nil {
 		return err
 	}
-	// The user may not have run the cell with %ns yet.
-	return n.markUsed(cmp.Or(n.entry.Memos().Chosen, n.own))
+	// Also mark the namespace that %ns has last chosen, although this kernel has not run that cell.
+	return n.markUsed(cmp.Or(n.entry.Memos().Chosen, n.ownNamespace))
 }
 
 // markUsed keeps batch runs out of a namespace until the kernel ends.
 func (n *notebook) markUsed(name string) error {
-	if n.catalog == nil || n.used[name] != nil {
+	if n.catalog == nil || n.usedMarks[name] != nil {
 		return nil
 	}
 	mark, err := n.catalog.MarkUsed(name)
 	if err == nil {
-		n.used[name] = mark
+		n.usedMarks[name] = mark
 	}
 	return err
 }
 
-// follow records a save or a rename of the notebook. It is safe for concurrent use.
-func (n *notebook) follow() error {
+// followFile records a save or a rename of the notebook. It is safe for concurrent use.
+func (n *notebook) followFile() error {
 	if n.entry == nil {
 		return nil
 	}
@@ -107,29 +107,29 @@ func (n *notebook) localFarm() string {
 	return n.entry.Memos().Farm
 }
 
-// settle completes the notebook's entry in the catalog with the facts that need a connection.
-// localFarm is the folder of the local farm, or "".
+// completeEntry completes the notebook's entry in the catalog with the facts that need a
+// connection. localFarm is the folder of the local farm, or "".
 //
 // A new, blank notebook can have the path of a deleted one. If its namespace is older than its
 // file, the values belong to that earlier notebook, so the new notebook gets another namespace.
-func (r *run) settle(localFarm string) error {
+func (r *run) completeEntry(localFarm string) error {
 	if r.entry == nil {
 		return nil
 	}
 	memos := r.entry.Memos()
 	// BlankAt is the time at which the notebook was saved empty, until this check has been made.
-	if !memos.BlankAt.IsZero() && r.name == r.own {
-		info, err := r.show(r.work)
+	if !memos.BlankAt.IsZero() && r.currentNamespace == r.ownNamespace {
+		info, err := r.namespaceInfo(r.workCtx)
 		if err != nil {
 			return err
 		}
-		// Version is 0 for a missing namespace
-		if info.Version > 0 && info.Created.Before(memos.BlankAt) {
+		exists := info.Version > 0
+		if exists && info.Created.Before(memos.BlankAt) {
 			if err := r.entry.Rename(); err != nil {
 				return err
 			}
-			r.own = r.prefix + r.entry.Name()
-			r.name = r.own
+			r.ownNamespace = r.prefix + r.entry.Name()
+			r.currentNamespace = r.ownNamespace
 		}
 		memos.BlankAt = time.Time{}
 	}

@@ -106,13 +106,13 @@ func (s *quickSession) start() {
 }
 
 func (s *quickSession) swap(n int) int {
-	check(s.t, s.n.follow())
-	old := s.values[s.n.name]
-	s.values[s.n.name] = n
+	check(s.t, s.n.followFile())
+	old := s.values[s.n.currentNamespace]
+	s.values[s.n.currentNamespace] = n
 	return old
 }
 
-func (s *quickSession) namespace() string { return s.n.name }
+func (s *quickSession) namespace() string { return s.n.currentNamespace }
 func (s *quickSession) close()            { check(s.t, s.n.close(nil, false)) }
 
 func (s *quickSession) restart(bool) {

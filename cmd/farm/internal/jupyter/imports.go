@@ -15,16 +15,18 @@ func (r *run) keepImports(failure error, code string) error {
 	if e, ok := errors.AsType[*tasks.TaskError](failure); !ok || e.Kind != "not-allowed" {
 		return failure
 	}
-	items, unread := r.items(r.name)
-	refusal, ok := errors.AsType[*namespace.NotAllowedError](namespace.CheckForEngine(items, assist.EngineIn(items, ""), code))
-	if unread != nil || !ok || refusal.OtherImports == "" {
+	// The failure has only a text. Check the cell again, to learn which imports are allowed.
+	items, readErr := r.items(r.currentNamespace)
+	checkErr := namespace.CheckForEngine(items, assist.EngineIn(items, ""), code)
+	refusal, ok := errors.AsType[*namespace.NotAllowedError](checkErr)
+	if readErr != nil || !ok || refusal.OtherImports == "" {
 		return failure
 	}
-	if _, err := r.runTask(r.name, refusal.OtherImports, ignoreEvent); err != nil {
+	if _, err := r.runTask(r.currentNamespace, refusal.OtherImports, ignoreEvent); err != nil {
 		return errors.Join(failure, err)
 	}
 	r.out.note("The other packages of this cell are imported. Nothing else of it has run.")
-	if err := assist.CheckIn(r.work, r.conn, r.name, "", code); err != nil {
+	if err := assist.CheckIn(r.workCtx, r.conn, r.currentNamespace, "", code); err != nil {
 		return err
 	}
 	return failure

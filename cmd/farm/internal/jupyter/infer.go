@@ -19,12 +19,16 @@ import (
 	"farm/internal/tables/records"
 )
 
+// If the user has not declared the variable of a %load, the kernel infers a type from the data and
+// declares that. The memos keep a hash of the type, by which the next %load knows that it may
+// replace the declaration.
+
 // rowSuffix follows the name of a variable in the name of the type that %load declares for its
 // rows.
 const rowSuffix = "Row"
 
-// inferred is a type that %load has found for a variable.
-type inferred struct {
+// inferredType is a type that %load has found for a variable.
+type inferredType struct {
 	declaration string // source of a cell
 	typ         *records.Type
 	memo        inferredMemo
@@ -49,7 +53,7 @@ func hashOfType(t types.Type) string {
 
 // infer reads files without a type, and returns a type for their content. It records its
 // observations about the columns in survey, and does not change the namespace.
-func (r *run) infer(s step, name string, paths []string, survey *records.Survey) (*inferred, error) {
+func (r *run) infer(s step, name string, paths []string, survey *records.Survey) (*inferredType, error) {
 	// %load reads the files again with the inferred type, and only that pass prints warnings.
 	value, _, err := openData(&console.Streams{In: r.io.In, Out: io.Discard, Err: io.Discard}, s, paths)
 	if err != nil {
@@ -57,19 +61,21 @@ func (r *run) infer(s step, name string, paths []string, survey *records.Survey)
 	}
 	value.Survey = survey
 	value.ReadAs(nil)
-	if err := value.ReadFiles(r.work); err != nil {
+	if err := value.ReadFiles(r.workCtx); err != nil {
 		return nil, err
 	}
-	before, err := r.scope(r.name)
+	before, err := r.scope(r.currentNamespace)
 	if err != nil {
 		return nil, err
 	}
-	n, err := r.memos(r.work)
+	memos, err := r.memos(r.workCtx)
 	if err != nil {
 		return nil, err
 	}
+
+	// Infer the type, and collect the imports that it needs.
 	imports := map[string]string{} // the local name for each path
-	earlier := before.earlierType(name, n.Inferred[name])
+	earlier := before.earlierType(name, memos.Inferred[name])
 	inference := records.Inference{Missing: value.Missing, Dates: value.Dates, Earlier: earlier, Qualify: func(p string) string {
 		imports[p] = before.nameForImport(p, name)
 		return imports[p]
@@ -78,50 +84,57 @@ func (r *run) infer(s step, name string, paths []string, survey *records.Survey)
 		inference.Table = survey
 	}
 	source, isRow := inference.Infer(value.JSON)
-	found := &inferred{remarks: inference.Notes}
+
+	// Write the cell that declares the imports, the type of the rows and the variable.
+	result := &inferredType{remarks: inference.Notes}
 	text := importsText(imports)
 	if isRow {
-		found.memo.Row = before.nameForRow(name, n.Inferred[name])
-		text += fmt.Sprintf("type %s %s\n", found.memo.Row, source)
-		source = "[]" + found.memo.Row
+		result.memo.Row = before.nameForRow(name, memos.Inferred[name])
+		text += fmt.Sprintf("type %s %s\n", result.memo.Row, source)
+		source = "[]" + result.memo.Row
 	} else if earlier != nil { // this file has no rows; keep the name for the next file that has some
-		found.memo.Row = n.Inferred[name].Row
+		result.memo.Row = memos.Inferred[name].Row
 	}
 	formatted, err := format.Source(fmt.Appendf(nil, "%svar %s %s", text, name, source))
 	if err != nil {
 		return nil, err
 	}
-	found.declaration = strings.ReplaceAll(string(formatted), "\n\n", "\n")
-	after, err := r.scopeAfter(r.name, cell.Replacing(found.declaration))
+	result.declaration = strings.ReplaceAll(string(formatted), "\n\n", "\n")
+
+	// Compile that cell without running it, to get the checked type.
+	after, err := r.scopeAfter(r.currentNamespace, cell.Replacing(result.declaration))
 	if err != nil {
-		return nil, fmt.Errorf("the type of the data does not fit the namespace, so declare %s yourself: %w\n%s", name, err, found.declaration)
+		return nil, fmt.Errorf("the type of the data does not fit the namespace, so declare %s yourself: %w\n%s", name, err, result.declaration)
 	}
-	found.typ, found.memo.Hash = records.TypeOf(after.typeOf(name)), hashOfType(after.typeOf(name))
+	checked := after.typeOf(name)
+	result.typ = records.TypeOf(checked)
+	result.memo.Hash = hashOfType(checked)
 	if earlier != nil {
-		found.remarks = append(found.remarks, records.Changes(name, earlier, after.typeOf(name))...)
+		result.remarks = append(result.remarks, records.Changes(name, earlier, checked)...)
 	}
-	return found, nil
+	return result, nil
 }
 
 // assignInferred is assign for a variable with an inferred type. It also shows and records the
 // declaration.
-func (r *run) assignInferred(before *scope, name string, found *inferred, set func(variable string) error) error {
-	declaration := found.declaration
-	if t := before.typeOf(name); t != nil && hashOfType(t) == found.memo.Hash {
-		declaration = ""
+func (r *run) assignInferred(before *scope, name string, result *inferredType, set func(variable string) error) error {
+	declaration := result.declaration
+	if t := before.typeOf(name); t != nil && hashOfType(t) == result.memo.Hash {
+		declaration = "" // the variable has this type already
 	}
 	if err := r.assign(before, name, declaration, set); err != nil {
 		return err
 	}
-	fmt.Fprintln(r.io.Out, present.Visible(found.declaration))
-	for _, remark := range found.remarks {
+	fmt.Fprintln(r.io.Out, present.Visible(result.declaration))
+	for _, remark := range result.remarks {
 		r.io.Message("%s", remark)
 	}
 	return r.changeInferred(func(inferred map[string]inferredMemo) {
+		// Forget the variables that are gone together with the type of their rows.
 		maps.DeleteFunc(inferred, func(variable string, memo inferredMemo) bool {
 			return before.typeOf(variable) == nil && !before.hasRowType(memo)
 		})
-		inferred[name] = found.memo
+		inferred[name] = result.memo
 	})
 }
 
@@ -140,17 +153,17 @@ func (s *scope) earlierType(variable string, earlier inferredMemo) types.Type {
 // explainInferred adds a remedy to the failure of a cell that would compile if the lists of %load
 // had the type []any instead of their inferred types.
 func (r *run) explainInferred(failure error, code string) error {
-	e, ok := errors.AsType[*cellError](failure)
-	if !ok || e.kind != "compile" {
+	cellErr, ok := errors.AsType[*cellError](failure)
+	if !ok || cellErr.kind != "compile" {
 		return failure
 	}
-	n, err := r.memos(r.work)
+	memos, err := r.memos(r.workCtx)
 	if err != nil {
 		return failure
 	}
 	var declarations []string
-	for _, name := range slices.Sorted(maps.Keys(n.Inferred)) {
-		if n.Inferred[name].Row != "" && strings.Contains(code, name) {
+	for _, name := range slices.Sorted(maps.Keys(memos.Inferred)) {
+		if memos.Inferred[name].Row != "" && strings.Contains(code, name) {
 			declarations = append(declarations, fmt.Sprintf("var %s []any", name))
 		}
 	}
@@ -158,11 +171,11 @@ func (r *run) explainInferred(failure error, code string) error {
 	if untyped == "" {
 		return failure
 	}
-	if _, err := r.scopeAfter(r.name, cell.Replacing(untyped+"\n"+code)); err != nil {
+	if _, err := r.scopeAfter(r.currentNamespace, cell.Replacing(untyped+"\n"+code)); err != nil {
 		return failure
 	}
 	advice := fmt.Sprintf("%%load has made structs of the rows, but this cell needs maps: write %q before %%load, or use the fields.\n", untyped)
-	return &cellError{kind: e.kind, message: e.message, text: e.text + advice}
+	return &cellError{kind: cellErr.kind, message: cellErr.message, text: cellErr.text + advice}
 }
 
 // importsText returns the import declarations for local names by their paths.
@@ -184,8 +197,8 @@ func (s *scope) nameForImport(importPath, variable string) string {
 	})
 }
 
-// nameForRow returns the name for the type of a variable's rows. It replaces only the type that
-// %load has declared.
+// nameForRow returns the name for the type of a variable's rows. The name is either free, or that
+// of the type which an earlier %load has declared.
 func (s *scope) nameForRow(variable string, earlier inferredMemo) string {
 	hasVariable := earlier.Row != "" && s.typeOf(variable) != nil
 	if hasVariable || s.hasRowType(earlier) {

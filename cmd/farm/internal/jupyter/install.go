@@ -24,11 +24,11 @@ type kernelSpec struct {
 // Jupyter starts the kernel with the given command, followed by the path of a connection file.
 // Install returns the file that it has written.
 func Install(name, environment string, command []string) (path string, err error) {
-	data, err := dataFolder(environment)
+	dataDir, err := dataFolder(environment)
 	if err != nil {
 		return "", err
 	}
-	path = filepath.Join(data, "kernels", strings.ToLower(name), "kernel.json")
+	path = filepath.Join(dataDir, "kernels", strings.ToLower(name), "kernel.json")
 	return path, writeSpec(path, kernelSpec{
 		Argv:          append(slices.Clone(command), "{connection_file}"),
 		DisplayName:   "Go (" + name + ")",
@@ -62,9 +62,9 @@ func writeSpec(path string, spec kernelSpec) error {
 		return err
 	}
 	defer f.Discard()
-	e := json.NewEncoder(f)
-	e.SetIndent("", "  ")
-	if err := e.Encode(spec); err != nil {
+	encoder := json.NewEncoder(f)
+	encoder.SetIndent("", "  ")
+	if err := encoder.Encode(spec); err != nil {
 		return err
 	}
 	return f.Commit()

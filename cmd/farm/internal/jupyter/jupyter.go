@@ -13,7 +13,7 @@
 // The targets are the namespaces in which %%px runs its code, and a choice is the user's text that
 // selects them, such as "4" or "c{0..3}". For a number, the kernel creates numbered namespaces,
 // which it calls engines, as ipyparallel does. A part is a piece of a list in the binary encoding
-// of namespaces.
+// of namespaces. A cell's steps have nothing to do with the step of a group, which %%px submits.
 package jupyter
 
 import (

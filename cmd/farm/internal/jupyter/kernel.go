@@ -16,9 +16,9 @@ import (
 
 type object = protocol.Object
 
-// checkEvery is the interval at which the kernel checks its notebook, and the processes that it
+// checkInterval is the interval at which the kernel checks its notebook, and the processes that it
 // depends on.
-const checkEvery = time.Second
+const checkInterval = time.Second
 
 // Causes of the end of a kernel.
 var (
@@ -30,42 +30,44 @@ var (
 type kernel struct {
 	log     *console.Streams // goes to the log of Jupyter
 	link    Link
-	end     context.CancelCauseFunc
+	cancel  context.CancelCauseFunc
 	running atomic.Pointer[run] // nil between cells
 
-	// Only the goroutine of the shell channel uses these fields, except for notebook.follow.
-	notebook *notebook
-	count    int       // number of the last cell
-	failedAt time.Time // cells that arrived before this time do not run
+	// Only the goroutine of the shell channel uses these fields, except for notebook.followFile.
+	notebook       *notebook
+	executionCount int       // number of the last cell
+	failedAt       time.Time // cells that arrived before this time do not run
 }
 
 // Serve serves the sockets of a connection file until Jupyter ends the kernel.
 func Serve(ctx context.Context, c Config) error {
-	config, err := protocol.ReadConfig(c.ConnectionFile)
+	connection, err := protocol.ReadConfig(c.ConnectionFile)
 	if err != nil {
 		return err
 	}
 	ctx, end := context.WithCancelCause(ctx)
 	defer end(nil)
-	n := openNotebook(config, c.ConnectionFile, c.Prefix)
-	k := &kernel{log: c.Log, link: c.NewLink(n.localFarm()), end: end, notebook: n}
+	k := &kernel{log: c.Log, cancel: end, notebook: openNotebook(connection, c.ConnectionFile, c.Prefix)}
+	k.link = c.NewLink(k.notebook.localFarm())
 	defer k.link.Close()
-	defer c.Log.OnInterrupt(k.interrupt)()
-	server, err := protocol.Listen(config, c.Log.Message)
+	stopInterrupts := c.Log.OnInterrupt(k.interrupt)
+	defer stopInterrupts()
+	server, err := protocol.Listen(connection, c.Log.Message)
 	if err != nil {
 		return err
 	}
 	defer server.Close()
 
-	var all sync.WaitGroup
-	all.Go(func() { serve(ctx, server.Shell, k.answerShell) })
-	all.Go(func() { serve(ctx, server.Control, k.answerControl) })
-	all.Go(func() { k.followFile(ctx) })
-	if os.Getenv("JPY_PARENT_PID") != "" {
-		all.Go(func() { k.endWithParent(ctx) })
+	var wg sync.WaitGroup
+	wg.Go(func() { serve(ctx, server.Shell, k.answerShell) })
+	wg.Go(func() { serve(ctx, server.Control, k.answerControl) })
+	wg.Go(func() { k.followFile(ctx) })
+	if os.Getenv("JPY_PARENT_PID") != "" { // Jupyter wants the kernel to end with it
+		wg.Go(func() { k.endWithParent(ctx) })
 	}
-	all.Wait()
-	return n.close(k.link, errors.Is(context.Cause(ctx), errRestart))
+	wg.Wait()
+	isRestart := errors.Is(context.Cause(ctx), errRestart)
+	return k.notebook.close(k.link, isRestart)
 }
 
 // serve answers the requests of a channel one after the other.
@@ -128,10 +130,11 @@ func (k *kernel) answerControl(_ context.Context, req *protocol.Request) (object
 		return object{"status": "ok"}, nil
 	case "shutdown_request":
 		return withContent(req, func(c struct{ Restart bool }) object {
+			cause := errShutdown
 			if c.Restart {
-				k.end(errRestart)
+				cause = errRestart
 			}
-			k.end(errShutdown)
+			k.cancel(cause)
 			return object{"status": "ok", "restart": c.Restart}
 		})
 	}
@@ -156,8 +159,8 @@ func (k *kernel) interrupt() {
 // followFile records the saves and renames of the notebook, of which Jupyter tells a kernel
 // nothing.
 func (k *kernel) followFile(ctx context.Context) {
-	every(ctx, checkEvery, func() {
-		if err := k.notebook.follow(); err != nil {
+	runTicker(ctx, checkInterval, func() {
+		if err := k.notebook.followFile(); err != nil {
 			k.log.Message("%v", err)
 		}
 	})
@@ -166,15 +169,15 @@ func (k *kernel) followFile(ctx context.Context) {
 // endWithParent ends the kernel if the process that has started it dies.
 func (k *kernel) endWithParent(ctx context.Context) {
 	parent := os.Getppid()
-	every(ctx, checkEvery, func() {
+	runTicker(ctx, checkInterval, func() {
 		if os.Getppid() != parent {
-			k.end(errShutdown)
+			k.cancel(errShutdown)
 		}
 	})
 }
 
-// every calls do at an interval until ctx ends.
-func every(ctx context.Context, interval time.Duration, do func()) {
+// runTicker calls do at an interval until ctx ends.
+func runTicker(ctx context.Context, interval time.Duration, do func()) {
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	for {
@@ -187,11 +190,11 @@ func every(ctx context.Context, interval time.Duration, do func()) {
 	}
 }
 
-// repeat calls do at an interval in the background. stop waits for the last call.
-func repeat(interval time.Duration, do func()) (stop func()) {
+// startTicker calls do at an interval in the background. stop waits for the last call.
+func startTicker(interval time.Duration, do func()) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
-	running.Go(func() { every(ctx, interval, do) })
+	running.Go(func() { runTicker(ctx, interval, do) })
 	return func() {
 		cancel()
 		running.Wait()

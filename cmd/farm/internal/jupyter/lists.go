@@ -14,13 +14,13 @@ import (
 // The lists of %map, %scatter and %gather travel in the encoding of namespaces. The kernel divides
 // and joins them with a copy of the namespace, in which no code runs.
 
-// copies lets one copy of a namespace exist at a time, because each can be large.
-var copies sync.Mutex
+// copyMu lets one copy of a namespace exist at a time, because each can be large.
+var copyMu sync.Mutex
 
 // withCopy calls use with a copy of the namespace.
 func (s *scope) withCopy(use func(*live.Loaded) error) error {
-	copies.Lock()
-	defer copies.Unlock()
+	copyMu.Lock()
+	defer copyMu.Unlock()
 	loaded := live.New(live.LoadOptions{})
 	defer loaded.Close()
 	if err := loaded.Restore(s.items); err != nil {
@@ -38,7 +38,7 @@ func (s *scope) split(name string, n int) (parts [][]byte, err error) {
 	return parts, err
 }
 
-// join returns the value of a variable with the elements of all parts.
+// join returns one encoded list of the given type with the elements of all parts.
 func (s *scope) join(listType string, parts [][]byte) (list []byte, err error) {
 	err = s.withCopy(func(l *live.Loaded) error {
 		list, err = l.Join(listType, parts)
@@ -50,49 +50,50 @@ func (s *scope) join(listType string, parts [][]byte) (list []byte, err error) {
 	return list, err
 }
 
-// collect joins a part of each target into a list of the notebook. read returns the part for the
-// target's variable, and the type of its elements.
+// collect joins a part of each target into a list of the notebook. read returns the type of the
+// elements and the part for one target. variable is the name in the targets, for errors.
 func (r *run) collect(targets []string, list, variable string, read func(*scope) (element string, part []byte, err error)) error {
 	if err := r.warnOfMessages(targets); err != nil {
 		return err
 	}
-	elements := make([]string, len(targets))
+	elementTypes := make([]string, len(targets))
 	parts := make([][]byte, len(targets))
 	// If a loop runs in the targets, the handles of Frozen show all of them after the same round.
-	frozen, err := r.conn.View(targets...).Frozen(r.work)
+	frozen, err := r.conn.View(targets...).Frozen(r.workCtx)
 	if err != nil {
 		return err
 	}
 	sources := map[string]*tasks.Namespace{}
-	for _, n := range frozen {
-		sources[n.Name()] = n
+	for _, ns := range frozen {
+		sources[ns.Name()] = ns
 	}
-	var first *scope
-	err = r.forEach(targets, func(i int) error {
+	var firstScope *scope
+	err = r.forEachTarget(targets, func(i int) error {
 		from, err := r.scopeIn(sources[targets[i]], "")
 		if err != nil {
 			return err
 		}
 		if i == 0 {
-			first = from
+			firstScope = from
 		}
-		elements[i], parts[i], err = read(from)
+		elementTypes[i], parts[i], err = read(from)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	if different := slices.Compact(elements); len(different) > 1 {
+	if different := slices.Compact(elementTypes); len(different) > 1 {
 		return fmt.Errorf("%s holds the type %s in one namespace, and %s in another", variable, different[0], different[1])
 	}
-	_, declarations, err := r.missingTypes(first, r.name, elements[0], "a cell")
+	// The notebook can lack the type of the elements.
+	_, declarations, err := r.missingTypes(firstScope, r.currentNamespace, elementTypes[0], "a cell")
 	if err != nil {
 		return err
 	}
-	if err := r.declareTypes(r.name, declarations); err != nil {
+	if err := r.declareTypes(r.currentNamespace, declarations); err != nil {
 		return err
 	}
-	return r.storeParts(r.name, list, "[]"+elements[0], parts)
+	return r.storeParts(r.currentNamespace, list, "[]"+elementTypes[0], parts)
 }
 
 // storeParts sets a variable of a namespace to the elements of the parts.
@@ -118,7 +119,7 @@ func (r *run) storeEncoded(before *scope, name, typ string, encoded []byte) erro
 	if !before.hasType(name, typ) {
 		declaration = fmt.Sprintf("var %s %s", name, typ)
 	}
-	return r.assign(before, name, declaration, func(variable string) error { return r.setList(r.setterOf(before.namespace), variable, encoded) })
+	return r.assign(before, name, declaration, func(variable string) error { return r.setList(r.handleForSet(before.namespace), variable, encoded) })
 }
 
 // hasType reports whether a variable exists with a type.
@@ -129,6 +130,6 @@ func (s *scope) hasType(name, typ string) bool {
 
 // setList stores an encoded list. SetJSON also accepts the binary encoding of namespaces in place
 // of JSON.
-func (r *run) setList(in *tasks.Namespace, name string, list []byte) error {
-	return in.SetJSON(r.wait, name, list)
+func (r *run) setList(ns *tasks.Namespace, name string, list []byte) error {
+	return ns.SetJSON(r.waitCtx, name, list)
 }

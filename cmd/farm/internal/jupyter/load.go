@@ -19,7 +19,8 @@ import (
 // of the columns in each row.
 const maxLoadedJSON = 256 << 20
 
-// load runs %load.
+// load runs %load. It reads the files with the type that the user has declared for the variable.
+// Without such a type, a first pass infers one, unless the files can be read only once.
 func (r *run) load(s step) error {
 	name := s.args[0]
 	if err := checkName(name); err != nil {
@@ -33,31 +34,33 @@ func (r *run) load(s step) error {
 	if err != nil {
 		return err
 	}
-	switch array, err := value.ReadArray(r.work, tasks.MaxItemBytes); {
-	case err != nil:
+	isDeclared := typ != nil
+	array, err := value.ReadArray(r.workCtx, tasks.MaxItemBytes)
+	if err != nil {
 		return err
-	case array != nil: // a .npy file
-		return r.loadArray(name, array, typ != nil)
 	}
-	var found *inferred
-	if typ == nil && rereadable {
+	if array != nil { // a .npy file
+		return r.loadArray(name, array, isDeclared)
+	}
+	var inference *inferredType
+	if !isDeclared && rereadable {
 		value.Survey = new(records.Survey)
-		if found, err = r.infer(s, name, value.Paths, value.Survey); err != nil {
+		if inference, err = r.infer(s, name, value.Paths, value.Survey); err != nil {
 			return err
 		}
-		typ = found.typ
+		typ = inference.typ
 	}
 	value.ReadAs(typ)
-	if err := value.ReadFiles(r.work); err != nil {
+	if err := value.ReadFiles(r.workCtx); err != nil {
 		return err
 	}
-	before, err := r.scope(r.name)
+	before, err := r.scope(r.currentNamespace)
 	if err != nil {
 		return err
 	}
 	set := func(variable string) error { return r.setLoaded(variable, value, typ) }
-	if found != nil {
-		return r.assignInferred(before, name, found, set)
+	if inference != nil {
+		return r.assignInferred(before, name, inference, set)
 	}
 	return r.assign(before, name, "", set)
 }
@@ -65,22 +68,24 @@ func (r *run) load(s step) error {
 // setLoaded stores the content of files in a variable that shares no memory with others. typ is nil
 // if they were read without a type.
 func (r *run) setLoaded(name string, value *datafile.Value, typ *records.Type) error {
+	isLargeList := len(value.JSON) > tasks.MaxSetBytes && value.JSON[0] == '['
 	switch {
-	case len(value.JSON) > tasks.MaxSetBytes && value.JSON[0] == '[' && typ != nil:
+	case isLargeList && typ != nil:
 		return r.setLargeList(name, value)
 	case value.Strict:
-		return r.namespace().SetJSON(r.wait, name, value.JSON)
+		return r.namespace().SetJSON(r.waitCtx, name, value.JSON)
 	}
-	return r.namespace().SetJSONData(r.wait, name, value.JSON)
+	return r.namespace().SetJSONData(r.waitCtx, name, value.JSON)
 }
 
 // setLargeList sets a declared variable to a list whose JSON is too large for the farm. The kernel
 // sends the list in the form in which a namespace stores it, which is much smaller.
 func (r *run) setLargeList(name string, value *datafile.Value) error {
-	s, err := r.scope(r.name)
+	s, err := r.scope(r.currentNamespace)
 	if err != nil {
 		return err
 	}
+	// Set the variable in a local copy of the items.
 	delta, err := namespace.SetJSONStrict(s.items, name, value.JSON, value.Strict)
 	if err != nil {
 		return err
@@ -99,7 +104,7 @@ func (r *run) setLargeList(name string, value *datafile.Value) error {
 // variable does not exist, or if %load has inferred its type and the user has not declared that
 // since.
 func (r *run) declaredType(name string) (*records.Type, error) {
-	items, err := r.items(r.name)
+	items, err := r.items(r.currentNamespace)
 	if err != nil {
 		return nil, err
 	}
@@ -109,9 +114,12 @@ func (r *run) declaredType(name string) (*records.Type, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	n, err := r.memos(r.work)
-	if err != nil || n.Inferred[name].Hash == hashOfType(declared) {
+	memos, err := r.memos(r.workCtx)
+	if err != nil {
 		return nil, err
+	}
+	if isInferred := memos.Inferred[name].Hash == hashOfType(declared); isInferred {
+		return nil, nil
 	}
 	return records.TypeOf(declared), nil
 }

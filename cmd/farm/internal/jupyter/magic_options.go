@@ -20,6 +20,8 @@ type magicOptions struct {
 	px               pxOptions
 }
 
+// The flags have no usage texts, because the table in magics describes them.
+
 func loadFlags(f *flag.FlagSet, o *magicOptions) {
 	f.StringVar(&o.data.Format, "format", "", "")
 	f.StringVar(&o.data.Sheet, "sheet", "", "")

@@ -50,7 +50,7 @@ func TestMistakesInMagics(t *testing.T) {
 func TestEachFileNameGivesAValidNamespace(t *testing.T) {
 	seen := map[string]bool{}
 	for _, path := range []string{"/a/x.ipynb", "/b/x.ipynb", "/größe 1*.ipynb", "/größe 1?.ipynb", "/.ipynb", strings.Repeat("long", 100)} {
-		name := strings.Repeat("p", MaxPrefix) + ownName(protocol.Config{Notebook: path}) + engineMark + "255"
+		name := strings.Repeat("p", MaxPrefix) + ownName(protocol.Config{Notebook: path}) + engineInfix + "255"
 		if !names.Name.Valid(name) || seen[name] {
 			t.Errorf("%s has the namespace %s", path, name)
 		}

@@ -28,6 +28,9 @@ import (
 //   - The memos name the job until a kernel has seen its success. The ID of the job contains a hash
 //     of all that it computes, so a cell with the same hash continues it. Any other %map for the
 //     variable ends it.
+//
+// mapList checks the types (checkMap), copies the namespace and picks the job (chooseJob), submits
+// the job and waits for it (runJob), and waits until the variable has the results (awaitStore).
 
 const (
 	// tasksPerSlot is the number of tasks into which %map divides a short list, for each slot of
@@ -50,23 +53,35 @@ func mapNeedsVM() error {
 
 // mapping describes one %map.
 type mapping struct {
-	notebook               string // namespace
-	result, function, list string // list is empty if earlier jobs give the arguments
+	// These fields come from the line "%map result = function list".
+	notebook               string // the namespace in which the cell runs
+	result, function, list string
 	earlier                earlierJobs
-	total                  int    // number of the calls
-	scope                  *scope // of a copy of the namespace
-	element                types.Type
-	signature              *types.Signature
-	inputs                 [][]byte // parts with one element each
-	digest                 string   // hash of everything that decides the results
+
+	// checkMap sets these fields.
+	scope     *scope     // of the notebook, and after chooseJob of the job's copy
+	element   types.Type // of the list
+	signature *types.Signature
+
+	// readInputs sets these fields.
+	total  int      // number of the calls
+	inputs [][]byte // parts with one element each
+	digest string   // hash of everything that decides the results
 }
 
-// listType returns the type of the variable for the results.
-func (m *mapping) listType() string { return "[]" + m.scope.source(m.signature.Results().At(0).Type()) }
+// isStage reports whether earlier jobs give the arguments of the function, in place of a list.
+func (m *mapping) isStage() bool { return m.list == "" }
 
-// declaration returns the cell that must declare that variable in a scope, or "".
+// resultType returns the type of the result of one call.
+func (m *mapping) resultType() types.Type { return m.signature.Results().At(0).Type() }
+
+// listType returns the type of the variable for the results.
+func (m *mapping) listType() string { return "[]" + m.scope.source(m.resultType()) }
+
+// declaration returns the cell that declares the variable for the results, or "" if the scope has
+// that variable with the right type.
 func (m *mapping) declaration(in *scope) string {
-	if t := in.typeOf(m.result); t != nil && in.source(t) == m.listType() {
+	if in.hasType(m.result, m.listType()) {
 		return ""
 	}
 	return fmt.Sprintf("var %s %s", m.result, m.listType())
@@ -74,14 +89,14 @@ func (m *mapping) declaration(in *scope) string {
 
 // mapList runs %map.
 func (r *run) mapList(s step) error {
-	m := &mapping{notebook: r.name, result: s.args[0], function: s.args[2], list: strings.Join(s.args[3:], ""), earlier: s.options.earlier}
+	m := &mapping{notebook: r.currentNamespace, result: s.args[0], function: s.args[2], list: strings.Join(s.args[3:], ""), earlier: s.options.earlier}
 	switch {
 	case s.args[1] != "=" || !token.IsIdentifier(m.result):
 		return s.usageError("the name of the result and = must come first")
-	case (m.list == "") != m.earlier.givesArguments(): // both a list and earlier results, or neither
+	case m.isStage() != m.earlier.givesArguments(): // both a list and earlier results, or neither
 		return s.usageError("the function needs either a list, or --from or --from-all")
 	}
-	if err := r.checkMap(m, r.name); err != nil {
+	if err := r.checkMap(m, r.currentNamespace); err != nil {
 		return err
 	}
 	memo, continued, err := r.chooseJob(m)
@@ -93,12 +108,12 @@ func (r *run) mapList(s step) error {
 	}
 	if m.total == 0 {
 		r.out.progressBar().finish(0)
-		err = r.storeParts(r.name, m.result, m.listType(), nil)
+		err = r.storeParts(r.currentNamespace, m.result, m.listType(), nil)
 	} else if err = r.runJob(m, memo, continued); err == nil {
 		err = r.awaitStore(m, memo, continued)
 	}
 	if err != nil {
-		return cmp.Or(context.Cause(r.work), err)
+		return cmp.Or(context.Cause(r.workCtx), err)
 	}
 	return r.forgetMap(m.result, "")
 }
@@ -108,18 +123,18 @@ func (r *run) checkMap(m *mapping, namespace string) (err error) {
 	if m.scope, err = r.scope(namespace); err != nil {
 		return err
 	}
-	if m.list == "" {
+	if m.isStage() {
 		m.signature, err = m.scope.stageFunction(m.function)
-	} else if m.element, err = m.scope.element(m.list); err == nil {
+	} else if m.element, err = m.scope.elementType(m.list); err == nil {
 		m.signature, err = m.scope.mappable(m.function, m.element)
 	}
 	if err != nil {
 		return err
 	}
-	// Check it now, and not after hours of work.
+	// Check the declaration of the result now, and not after hours of work.
 	if declaration := m.declaration(m.scope); declaration != "" {
 		_, err = r.scopeAfter(namespace, cell.Replacing(declaration))
-		return r.explain(err, namespace, declaration)
+		return r.explainTask(err, namespace, declaration)
 	}
 	return nil
 }
@@ -127,15 +142,15 @@ func (r *run) checkMap(m *mapping, namespace string) (err error) {
 // explainCall describes the failure of a call, without the frame of the job's own program. The
 // stack of a panic is at the end of its message.
 func (r *run) explainCall(failure *tasks.TaskError) *cellError {
-	e := *failure
-	if e.Kind == "compile" {
-		return describe(errors.New(e.Message))
+	trimmed := *failure
+	if trimmed.Kind == "compile" {
+		return asCellError(errors.New(trimmed.Message))
 	}
-	if value, stack, ok := warning.SplitPanic(e.Message); ok {
-		e.Kind, e.Message, e.Stack = "panic", value, stack
+	if value, stack, ok := warning.SplitPanic(trimmed.Message); ok {
+		trimmed.Kind, trimmed.Message, trimmed.Stack = "panic", value, stack
 	}
-	e.Stack = slices.DeleteFunc(slices.Clone(e.Stack), func(frame string) bool { return strings.HasPrefix(frame, mapCall+":") })
-	return describe(r.explain(&e, r.name, ""))
+	trimmed.Stack = slices.DeleteFunc(slices.Clone(trimmed.Stack), func(frame string) bool { return strings.HasPrefix(frame, mapCall+":") })
+	return asCellError(r.explainTask(&trimmed, r.currentNamespace, ""))
 }
 
 // functionType returns the type of the function with a name.
@@ -168,7 +183,8 @@ func (s *scope) mappable(function string, element types.Type) (*types.Signature,
 // runJob starts or continues the job, and shows its progress until it has all results. The first
 // failure or an interrupt cancels the job.
 func (r *run) runJob(m *mapping, memo mapMemo, continued bool) (err error) {
-	bar, total := r.out.progressBar(), int64(m.total)
+	bar := r.out.progressBar()
+	total := int64(m.total)
 	defer func() {
 		if err == nil {
 			bar.finish(total)
@@ -176,21 +192,23 @@ func (r *run) runJob(m *mapping, memo mapMemo, continued bool) (err error) {
 		}
 		bar.remove()
 		_, failed := errors.AsType[*tasks.InputError](err)
-		if failed || errors.Is(context.Cause(r.work), errInterrupted) {
-			_, _ = r.conn.JobHandle(memo.Job).Cancel(r.wait) // the cell has an error already
+		if failed || errors.Is(context.Cause(r.workCtx), errInterrupted) {
+			_, _ = r.conn.JobHandle(memo.Job).Cancel(r.waitCtx) // the cell has an error already
 		}
 		err = r.explainJob(m, memo, err)
 	}()
-	defer r.showProgress(bar, memo.Job, total)()
+	stopProgress := r.showProgress(bar, memo.Job, total)
+	defer stopProgress()
 	submitErr := r.submitJob(m, memo, continued)
 	if submitErr != nil {
 		// Failed includes the cancelled tasks. If a call has really failed, report its error below
 		// instead.
-		if job, err := r.conn.JobHandle(memo.Job).Get(r.work); err != nil || job.Failed == job.Cancelled {
+		if job, err := r.conn.JobHandle(memo.Job).Get(r.workCtx); err != nil || job.Failed == job.Cancelled {
 			return submitErr
 		}
 	}
-	for _, err := range r.conn.JobHandle(memo.Job).Results(r.work) {
+	// Read the results only to find the first failure.
+	for _, err := range r.conn.JobHandle(memo.Job).Results(r.workCtx) {
 		if err != nil {
 			return err
 		}
@@ -198,14 +216,14 @@ func (r *run) runJob(m *mapping, memo mapMemo, continued bool) (err error) {
 	if submitErr != nil {
 		return submitErr
 	}
-	_, err = r.conn.JobHandle(memo.Job).Wait(r.work)
+	_, err = r.conn.JobHandle(memo.Job).Wait(r.workCtx)
 	return err
 }
 
 // submitJob hands all inputs to the farm. In a continued job, the inputs that have failed run
 // again.
 func (r *run) submitJob(m *mapping, memo mapMemo, continued bool) error {
-	status, err := r.conn.PeekStatus(r.work, false)
+	status, err := r.conn.PeekStatus(r.workCtx, false)
 	if err != nil {
 		return err
 	}
@@ -217,18 +235,22 @@ func (r *run) submitJob(m *mapping, memo mapMemo, continued bool) error {
 	}
 	// Each task must decode the variables that the function uses, so it pays to give a task many
 	// inputs from the start of the job.
-	batch := min(max(m.total/(tasksPerSlot*max(slots, 1)), 1), tasks.MaxChunk)
-	spec := tasks.Map{ID: memo.Job, Call: mapCall, Chunk: batch, Timeout: r.timeout, StopAfter: 1, After: m.earlier.after}
+	chunk := min(max(m.total/(tasksPerSlot*max(slots, 1)), 1), tasks.MaxChunk)
+	spec := tasks.Map{ID: memo.Job, Call: mapCall, Chunk: chunk, Timeout: r.timeout, StopAfter: 1, After: m.earlier.after}
 	if taskopts.ConfiguredEngine() != "" {
 		spec.Engine = namespace.EngineVM // the program imports the copy of the namespace
 	}
 	submit := r.submitList
-	if m.list == "" {
+	if m.isStage() {
 		submit = r.submitStage
 	}
 	job, err := submit(m, memo, spec)
-	if err == nil && continued && (job.Failed+job.FoldFailed > 0 || job.IsStage()) { // a stage can still wait for a failed input
-		_, err = r.conn.JobHandle(memo.Job).Retry(r.work)
+	if err != nil || !continued {
+		return err
+	}
+	// A stage without failures of its own can still wait for a failed input of an earlier job.
+	if job.Failed+job.FoldFailed > 0 || job.IsStage() {
+		_, err = r.conn.JobHandle(memo.Job).Retry(r.workCtx)
 	}
 	return err
 }
@@ -236,31 +258,38 @@ func (r *run) submitJob(m *mapping, memo mapMemo, continued bool) error {
 // submitList completes the spec of submitJob and submits it, for a function that gets the elements
 // of a list.
 func (r *run) submitList(m *mapping, memo mapMemo, spec tasks.Map) (*tasks.Job, error) {
-	spec.Source, spec.FoldNamespace, spec.FoldCall, spec.FoldAnyOrder = m.program(memo), memo.results(), mapFold, true
+	spec.Source = m.program(memo)
+	spec.FoldNamespace = memo.foldNamespace()
+	spec.FoldCall = mapFold
+	spec.FoldAnyOrder = true // each result has its position
 	inputs := make([]mapElement, len(m.inputs))
 	for i, part := range m.inputs {
-		inputs[i] = mapElement{i, part}
+		inputs[i] = mapElement{Position: i, Part: part}
 	}
-	return r.conn.Map(spec, tasks.Values(inputs)).Submit(taskopts.Awaited(r.work))
+	return r.conn.Map(spec, tasks.Values(inputs)).Submit(taskopts.Awaited(r.workCtx))
 }
 
 // showProgress shows the progress of a job until stop is called.
 func (r *run) showProgress(bar *progressBar, id string, total int64) (stop func()) {
-	ctx, cancel := context.WithCancel(r.work)
-	began, before := time.Now(), int64(-1)
-	stopTimer := repeat(flushEvery, func() {
+	ctx, cancel := context.WithCancel(r.workCtx)
+	began := time.Now()
+	// A continued job has results already, which must not count for the speed.
+	const unknown = -1
+	doneAtStart := int64(unknown)
+	stopTimer := startTicker(flushInterval, func() {
 		job, err := r.conn.JobHandle(id).Get(ctx)
 		if err != nil { // the job may not exist yet
 			return
 		}
-		done, left := int64(job.Done), ""
-		if before < 0 {
-			before = done
+		done, timeLeft := int64(job.Done), ""
+		if doneAtStart == unknown {
+			doneAtStart = done
 		}
-		if done > before {
-			left = console.TimeLeft(total-done, float64(done-before)/time.Since(began).Seconds())
+		if done > doneAtStart {
+			perSecond := float64(done-doneAtStart) / time.Since(began).Seconds()
+			timeLeft = console.TimeLeft(total-done, perSecond)
 		}
-		bar.set(done, total, left)
+		bar.set(done, total, timeLeft)
 	})
 	return func() {
 		cancel()
@@ -271,27 +300,28 @@ func (r *run) showProgress(bar *progressBar, id string, total int64) (stop func(
 // explainJob names the element of a failed call, and tells the user about the results that the job
 // has.
 func (r *run) explainJob(m *mapping, memo mapMemo, err error) error {
-	if job, _ := r.conn.JobHandle(memo.Job).Get(r.wait); job != nil && job.Done > 0 {
+	if job, _ := r.conn.JobHandle(memo.Job).Get(r.waitCtx); job != nil && job.Done > 0 {
 		r.out.note("Job %s has some results. The same cell continues it, and \"%%partial values, positions = %s\" reads them.", memo.Job, m.result)
 	}
 	failed, ok := errors.AsType[*tasks.InputError](err)
-	if !ok || r.work.Err() != nil {
+	if !ok || r.workCtx.Err() != nil {
 		return err
 	}
 	if errors.Is(failed, tasks.ErrSkipped) {
 		return r.explainSkipped(memo.Job, failed)
 	}
-	where, e := fmt.Sprintf("%s(%s[%d]) failed", m.function, m.list, failed.Position), r.explainCall(failed.Err)
-	if m.list == "" {
+	cause := r.explainCall(failed.Err)
+	where := fmt.Sprintf("%s(%s[%d]) failed", m.function, m.list, failed.Position)
+	if m.isStage() {
 		where = fmt.Sprintf("%s failed for input %d, %.100s", m.function, failed.Position, failed.Input)
 	}
-	return &cellError{kind: e.kind, message: where + ": " + e.message, text: where + ":\n" + e.text}
+	return &cellError{kind: cause.kind, message: where + ": " + cause.message, text: where + ":\n" + cause.text}
 }
 
 // awaitStore returns when the variable has the results of a finished job. An interrupt does not
 // stop it.
 func (r *run) awaitStore(m *mapping, memo mapMemo, continued bool) error {
-	job, err := r.conn.JobHandle(memo.Job).Get(r.wait)
+	job, err := r.conn.JobHandle(memo.Job).Get(r.waitCtx)
 	switch {
 	case err != nil:
 		return err
@@ -299,26 +329,29 @@ func (r *run) awaitStore(m *mapping, memo mapMemo, continued bool) error {
 		return fmt.Errorf("job %s: %w; the same cell continues it", job.ID, tasks.ErrCancelled)
 	case job.Disturbed != "": // something else has changed the namespace of the fold
 		return job.FoldError()
-	case job.State != "succeeded":
-		_, err = r.conn.Wait(r.wait, job.FirstError)
+	case job.State != "succeeded": // FirstError is the ID of the first failed or cancelled task
+		_, err = r.conn.Wait(r.waitCtx, job.FirstError)
 		return fmt.Errorf("job %s could not collect its results: %w", job.ID, err)
 	case memo.LacksFold:
 		return r.storeResults(m, memo)
 	}
-	stored, err := r.conn.Wait(r.wait, memo.storeID())
+	// The fold has submitted the tasks that declare and set the variable.
+	stored, err := r.conn.Wait(r.waitCtx, memo.storeID())
 	if memo.Declaration != "" {
-		// If it has failed, the storing task reports the same error.
-		if declared, _ := r.conn.Wait(r.wait, memo.declareID()); declared != nil {
-			r.showRemoved(r.name, declared)
+		// If the declaration has failed, the storing task reports the same error.
+		if declared, _ := r.conn.Wait(r.waitCtx, memo.declareID()); declared != nil {
+			r.showRemoved(r.currentNamespace, declared)
 		}
 	}
-	if stored == nil || continued { // other cells can have changed the variable since
+	// Set the variable again if the outcome of the storing task is unknown, or if the job began in
+	// an earlier cell, because other cells can have changed the variable since.
+	if stored == nil || continued {
 		err = r.storeAgain(m, memo)
 	}
 	if err != nil {
 		return fmt.Errorf("job %s could not set %s: %w", job.ID, m.result, err)
 	}
-	if copied, err := r.conn.Namespace(memo.Copy).Show(r.wait); err == nil && copied.Version != memo.Version {
+	if copied, err := r.conn.Namespace(memo.Copy).Show(r.waitCtx); err == nil && copied.Version != memo.Version {
 		r.io.Message("%s has changed variables, but only in the job's copy of the namespace", m.function)
 	}
 	return nil
@@ -327,15 +360,15 @@ func (r *run) awaitStore(m *mapping, memo mapMemo, continued bool) error {
 // storeAgain declares and sets the variable for the results, as the fold does at the end of the
 // job, but for the present state of the notebook.
 func (r *run) storeAgain(m *mapping, memo mapMemo) error {
-	now, err := r.scope(r.name)
+	current, err := r.scope(r.currentNamespace)
 	if err != nil {
 		return err
 	}
-	if declaration := m.declaration(now); declaration != "" {
-		if err := r.runDeclaration(r.name, declaration); err != nil {
+	if declaration := m.declaration(current); declaration != "" {
+		if err := r.runDeclaration(r.currentNamespace, declaration); err != nil {
 			return err
 		}
 	}
-	_, err = r.conn.Run(r.wait, tasks.Task{Namespace: memo.results(), Source: m.storeCell()})
+	_, err = r.conn.Run(r.waitCtx, tasks.Task{Namespace: memo.foldNamespace(), Source: m.storeCell()})
 	return err
 }

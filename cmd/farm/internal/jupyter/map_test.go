@@ -30,7 +30,7 @@ const drawCell = "%map draws = draw numbers"
 func (c *client) runningMap(notebook string, before mapMemo) mapMemo {
 	t, f := c.t, sharedFarm(c.t)
 	for {
-		memo := must(readMemos(t.Context(), f.Namespace(notebook+memosMark)))(t).Maps["draws"]
+		memo := must(readMemos(t.Context(), f.Namespace(notebook+memosSuffix)))(t).Maps["draws"]
 		if job, _ := f.JobHandle(memo.Job).Get(t.Context()); memo != before && job != nil && job.State == "running" && job.Done > 0 {
 			return memo
 		}
@@ -110,7 +110,7 @@ func TestGoodResultsOfAFailedMap(t *testing.T) {
 		c.fails(drawCell, "draw(numbers[2]) failed", "%partial values, positions = draws")
 	}
 	f, notebook := sharedFarm(t), strings.Fields(c.run("%ns").text())[2]
-	job := must(readMemos(t.Context(), f.Namespace(notebook+memosMark)))(t).Maps["draws"].Job
+	job := must(readMemos(t.Context(), f.Namespace(notebook+memosSuffix)))(t).Maps["draws"].Job
 	if unheard := must(f.List(t.Context(), tasks.Filter{Job: job, State: tasks.Unheard}))(t); len(unheard) > 0 {
 		t.Errorf("farm advises a retry of %s, whose failure the notebook has shown", unheard[0].ID)
 	}
@@ -141,7 +141,7 @@ func counted(s string) int { calls++; return 0 }`)
 	c.run("two := texts[:2]\n%map zeros = counted two", "only in the job's copy")
 	c.shows("calls", "0")
 	if slices.ContainsFunc(must(sharedFarm(t).Namespaces(t.Context(), strings.Fields(c.run("%ns").text())[2]+"*"))(t), func(ns *tasks.NamespaceInfo) bool {
-		return strings.Contains(ns.Name, mapMark)
+		return strings.Contains(ns.Name, mapInfix)
 	}) {
 		t.Error("a namespace of a finished map remains")
 	}

@@ -12,64 +12,75 @@ import (
 	"farm/internal/namespace"
 )
 
-// reach is the set of declarations and variables that a function can use, directly or indirectly.
-// It can be larger than necessary.
-type reach struct {
+// A %map continues an earlier job only if that job computes the same. The digest decides this. It
+// covers only what the function can use, so other changes of the notebook cost no results.
+
+// dependencies is the set of declarations and variables that a function can use, directly or
+// indirectly. It can be larger than necessary.
+type dependencies struct {
 	items        namespace.Items
 	declarations []namespace.DeclInfo
 	names        map[string]bool // each identifier in the declarations that it has reached
 	everything   bool            // a variable holds functions, which can use any name
 }
 
-// reachOf follows the names in a function, and in all types and methods, because a value in an
-// interface can have any type.
-func reachOf(items namespace.Items, function string) (*reach, error) {
-	all, err := namespace.Declarations(items)
+// dependenciesOf follows the names in a function, and in all types and methods, because a value in
+// an interface can have any type.
+func dependenciesOf(items namespace.Items, function string) (*dependencies, error) {
+	unreached, err := namespace.Declarations(items)
 	if err != nil {
 		return nil, err
 	}
-	r := &reach{items: items, names: map[string]bool{function: true}}
+	deps := &dependencies{items: items, names: map[string]bool{function: true}}
+	// Each declaration brings new names, so repeat until a pass adds nothing.
 	for added := true; added; {
 		added = false
-		r.everything = r.everything || slices.ContainsFunc(r.variables(), r.holdsFunctions)
-		all = slices.DeleteFunc(all, func(d namespace.DeclInfo) bool {
-			// The key of a declaration with several names joins them with commas.
-			if d.Kind != "type" && d.Kind != "method" && !slices.ContainsFunc(strings.Split(d.Key, ","), r.has) {
+		deps.everything = deps.everything || slices.ContainsFunc(deps.variables(), deps.holdsFunctions)
+		unreached = slices.DeleteFunc(unreached, func(decl namespace.DeclInfo) bool {
+			if !deps.needs(decl) {
 				return false
 			}
-			r.add(d)
+			deps.add(decl)
 			added = true
 			return true
 		})
 	}
-	slices.SortFunc(r.declarations, func(a, b namespace.DeclInfo) int { return strings.Compare(a.Key, b.Key) })
-	return r, nil
+	slices.SortFunc(deps.declarations, func(a, b namespace.DeclInfo) int { return strings.Compare(a.Key, b.Key) })
+	return deps, nil
 }
 
-func (r *reach) has(name string) bool { return r.everything || r.names[name] }
-
-func (r *reach) holdsFunctions(variable string) bool {
-	return namespace.HoldsFunctions(r.items[variablePrefix+variable])
+// needs reports whether a declaration is a type or a method, or declares a reached name.
+func (d *dependencies) needs(decl namespace.DeclInfo) bool {
+	declared := strings.Split(decl.Key, ",") // a declaration can have several names
+	return decl.Kind == "type" || decl.Kind == "method" || slices.ContainsFunc(declared, d.has)
 }
 
-func (r *reach) add(d namespace.DeclInfo) {
-	r.declarations = append(r.declarations, d)
+func (d *dependencies) has(name string) bool { return d.everything || d.names[name] }
+
+func (d *dependencies) holdsFunctions(variable string) bool {
+	return namespace.HoldsFunctions(d.items[variablePrefix+variable])
+}
+
+// add adds a declaration, and all identifiers in its source.
+func (d *dependencies) add(decl namespace.DeclInfo) {
+	d.declarations = append(d.declarations, decl)
 	var s scanner.Scanner
-	s.Init(token.NewFileSet().AddFile("", -1, len(d.Source)), []byte(d.Source), nil, 0)
+	s.Init(token.NewFileSet().AddFile("", -1, len(decl.Source)), []byte(decl.Source), nil, 0)
 	for _, t, text := s.Scan(); t != token.EOF; _, t, text = s.Scan() {
 		if t == token.IDENT {
-			r.names[text] = true
+			d.names[text] = true
 		}
 	}
 }
 
 // variables returns the sorted names of the reached variables. If variables share memory, one of
 // them, the owner, stores the data of all, so the list includes the owners.
-func (r *reach) variables() []string {
+func (d *dependencies) variables() []string {
 	found := map[string]bool{}
-	for key, item := range r.items {
-		if name, ok := strings.CutPrefix(key, variablePrefix); ok && r.has(name) {
-			found[name], found[namespace.Owner(item)] = true, true
+	for key, item := range d.items {
+		if name, ok := strings.CutPrefix(key, variablePrefix); ok && d.has(name) {
+			found[name] = true
+			found[namespace.Owner(item)] = true
 		}
 	}
 	delete(found, "") // Owner returns "" for a variable that stores its own data
@@ -79,7 +90,7 @@ func (r *reach) variables() []string {
 // readInputs sets the inputs of a map and its digest: the hash of the code, variables and inputs
 // that decide the results, and of the variable that receives them.
 func (r *run) readInputs(m *mapping) error {
-	reached, err := reachOf(m.scope.items, m.function)
+	reached, err := dependenciesOf(m.scope.items, m.function)
 	if err != nil {
 		return err
 	}
@@ -114,10 +125,10 @@ func (r *run) readInputs(m *mapping) error {
 // readList fetches the given variables, and the list of the map if it has one. It returns the type
 // of the list's elements.
 func (r *run) readList(m *mapping, variables []string) (element string, err error) {
-	if m.list == "" {
-		return "", r.fetch(m.scope, variables...)
+	if m.isStage() {
+		return "", r.fetchValues(m.scope, variables...)
 	}
-	if err := r.fetch(m.scope, append(variables, m.list)...); err != nil {
+	if err := r.fetchValues(m.scope, append(variables, m.list)...); err != nil {
 		return "", err
 	}
 	m.inputs, err = m.scope.split(m.list, 0) // one part for each element

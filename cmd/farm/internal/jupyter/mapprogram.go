@@ -9,6 +9,9 @@ import (
 	"farm/internal/engine/cell"
 )
 
+// This file generates the Go source of the job of a %map. The source imports the copy of the
+// notebook's namespace, and wraps the user's function so that it takes and returns encoded parts.
+
 // The functions of the job's program.
 const (
 	mapCall = "NotebookCall"
@@ -115,7 +118,8 @@ func newImporter(s *scope, alias, namespace string) *importer {
 	return im
 }
 
-// source returns a type. prefix begins the local names of its packages.
+// source returns the Go source of a type, and adds the imports for it to im.lines. prefix begins
+// the local names of these imports.
 func (im *importer) source(t types.Type, prefix string) string {
 	return types.TypeString(t, func(p *types.Package) string {
 		if im.aliases[p] == "" {
@@ -129,8 +133,9 @@ func (im *importer) source(t types.Type, prefix string) string {
 // call returns the statement that calls the function with some arguments, and sets out[0] or err.
 func (m *mapping) call(arguments string) string {
 	call := "out[0] = notebook.%s(%s)"
-	switch { // a nil *MyError must not become an error
-	case len(jsonfit.Values(m.signature)) == 0:
+	// The error goes through e, because a nil *MyError must not become an error that is not nil.
+	switch {
+	case len(jsonfit.Values(m.signature)) == 0: // the function returns only an error
 		call = "if e := notebook.%s(%s); e != nil { err = e }"
 	case m.signature.Results().Len() == 2:
 		call = "if v, e := notebook.%s(%s); e != nil { err = e } else { out[0] = v }"
@@ -146,16 +151,24 @@ func (m *mapping) program(memo mapMemo) string {
 	}
 	const task = "farm.Task{ID: %q, Namespace: %q, Source: %q}"
 	im := newImporter(m.scope, "notebook", memo.Copy)
-	code := strings.NewReplacer("«in»", im.source(m.element, "p"), "«out»", im.source(m.signature.Results().At(0).Type(), "p"),
-		"«call»", m.call("in[0]"), "«total»", fmt.Sprint(len(m.inputs)),
+	code := strings.NewReplacer(
+		"«in»", im.source(m.element, "p"),
+		"«out»", im.source(m.resultType(), "p"),
+		"«call»", m.call("in[0]"),
+		"«total»", fmt.Sprint(len(m.inputs)),
 		"«declaration»", fmt.Sprintf(task, memo.declareID(), m.notebook, declaration),
-		"«store»", fmt.Sprintf(task, memo.storeID(), memo.results(), m.storeCell())).Replace(mapSource)
+		"«store»", fmt.Sprintf(task, memo.storeID(), memo.foldNamespace(), m.storeCell()),
+	).Replace(mapSource)
 	return im.lines.String() + code
 }
 
 // storeCell returns the cell that sets the variable for the results.
 func (m *mapping) storeCell() string {
 	im := newImporter(m.scope, "target", m.notebook)
-	code := strings.NewReplacer("«out»", im.source(m.signature.Results().At(0).Type(), "t"), "«total»", fmt.Sprint(len(m.inputs)), "«result»", m.result).Replace(storeSource)
+	code := strings.NewReplacer(
+		"«out»", im.source(m.resultType(), "t"),
+		"«total»", fmt.Sprint(len(m.inputs)),
+		"«result»", m.result,
+	).Replace(storeSource)
 	return im.lines.String() + code
 }

@@ -10,6 +10,9 @@ import (
 	"farm/internal/work/purity"
 )
 
+// The calls of a %map run on many workers, so their changes of variables never reach the notebook.
+// %map therefore refuses such a function, unless the variables are marked with //farm:cache.
+
 // recordCaches remembers the variables that a cell has marked as caches, because a namespace keeps
 // no comments.
 func (r *run) recordCaches(code string) error {
@@ -17,14 +20,14 @@ func (r *run) recordCaches(code string) error {
 	if len(marked) == 0 {
 		return nil
 	}
-	return r.changeMemos(r.wait, func(n *memos) {
-		n.Caches = slices.Compact(slices.Sorted(slices.Values(append(n.Caches, marked...))))
+	return r.changeMemos(r.waitCtx, func(memos *memos) {
+		memos.Caches = slices.Compact(slices.Sorted(slices.Values(append(memos.Caches, marked...))))
 	})
 }
 
 // checkVariables refuses a function that changes variables of the notebook other than its caches.
 func (r *run) checkVariables(m *mapping) error {
-	n, err := r.memos(r.work)
+	memos, err := r.memos(r.workCtx)
 	if err != nil {
 		return err
 	}
@@ -32,7 +35,7 @@ func (r *run) checkVariables(m *mapping) error {
 	if err != nil {
 		return err
 	}
-	if refusal := jobcode.OfStoredVariables(unit.Env, m.function, n.Caches); refusal != nil {
+	if refusal := jobcode.OfStoredVariables(unit.Env, m.function, memos.Caches); refusal != nil {
 		return errors.New(refusal.Message)
 	}
 	return nil

@@ -33,22 +33,22 @@ func mapFlags(f *flag.FlagSet, o *magicOptions) {
 // givesArguments reports whether the function gets results of these jobs.
 func (e earlierJobs) givesArguments() bool { return len(e.from)+len(e.fromAll) > 0 }
 
-// describeEarlier counts the inputs that a map takes from its earlier jobs. It returns a text that
-// tells these jobs from all others, which is empty without any.
+// describeEarlier returns a text for the digest that identifies the earlier jobs of a map, or "" if
+// it has none. For a stage, it also sets m.total.
 func (r *run) describeEarlier(m *mapping) (description string, err error) {
-	e := m.earlier
-	if e.givesArguments() {
-		m.total = 1
+	earlier := m.earlier
+	if earlier.givesArguments() {
+		m.total = 1 // with only --from-all, one call gets all results
 	}
-	for i, id := range slices.Concat(e.from, e.fromAll, e.after) {
-		job, err := r.conn.JobHandle(id).Get(r.work)
+	for i, id := range slices.Concat(earlier.from, earlier.fromAll, earlier.after) {
+		job, err := r.conn.JobHandle(id).Get(r.workCtx)
 		if err != nil {
 			return "", err
 		}
-		if i == 0 && len(e.from) > 0 {
+		if i == 0 && len(earlier.from) > 0 { // one call for each input of the first job of --from
 			m.total = int(job.Inputs)
 		}
-		description += fmt.Sprintln(len(e.from), len(e.fromAll), id, job.Created.UnixNano())
+		description += fmt.Sprintln(len(earlier.from), len(earlier.fromAll), id, job.Created.UnixNano())
 	}
 	return description, nil
 }
@@ -95,22 +95,27 @@ func (m *mapping) stageProgram(memo mapMemo) string {
 		arguments = append(arguments, fmt.Sprint("in", i))
 		parameters = append(parameters, arguments[i]+" "+im.source(m.signature.Params().At(i).Type(), "p"))
 	}
-	code := strings.NewReplacer("«parameters»", strings.Join(parameters, ", "), "«out»", im.source(m.signature.Results().At(0).Type(), "p"),
-		"«call»", m.call(strings.Join(arguments, ", "))).Replace(stageSource)
+	code := strings.NewReplacer(
+		"«parameters»", strings.Join(parameters, ", "),
+		"«out»", im.source(m.resultType(), "p"),
+		"«call»", m.call(strings.Join(arguments, ", ")),
+	).Replace(stageSource)
 	return im.lines.String() + code
 }
 
 // submitStage completes the spec of submitJob and submits it, for a function that gets the results
 // of earlier jobs.
 func (r *run) submitStage(m *mapping, memo mapMemo, spec tasks.Map) (*tasks.Job, error) {
-	spec.Source, spec.From, spec.FromAll = m.stageProgram(memo), m.earlier.from, m.earlier.fromAll
-	// The farm cannot check a program whose types are in a namespace. Its results are encoded, so
-	// they have no type for later stages.
+	spec.Source = m.stageProgram(memo)
+	spec.From, spec.FromAll = m.earlier.from, m.earlier.fromAll
+	// Package tasks cannot check a program whose types are in a namespace, so the context gives it
+	// the signature. The results are encoded, so later stages see them as []byte.
 	encoded := types.NewTuple(types.NewParam(0, nil, "", types.NewSlice(types.Typ[types.Byte])))
 	sig := types.NewSignatureType(nil, nil, nil, m.signature.Params(), encoded, false)
-	ctx := records.WithSignature(taskopts.AfterCheck(taskopts.Awaited(r.work)), sig)
+	ctx := records.WithSignature(taskopts.AfterCheck(taskopts.Awaited(r.workCtx)), sig)
 	job, err := r.conn.Map(spec, nil).Submit(ctx)
 	if refusal, ok := errors.AsType[*tasks.MapError](err); ok && errors.Is(err, tasks.ErrInvalid) {
+		// Name the user's function in place of the generated one.
 		return nil, errors.New(strings.ReplaceAll(refusal.Err.Error(), mapCall, m.function))
 	}
 	return job, err
@@ -125,12 +130,12 @@ func (r *run) storeResults(m *mapping, memo mapMemo) error {
 	if err != nil {
 		return err
 	}
-	return r.storeParts(r.name, m.result, m.listType(), parts)
+	return r.storeParts(r.currentNamespace, m.result, m.listType(), parts)
 }
 
 // explainSkipped names the first cause for an input that a job has skipped.
 func (r *run) explainSkipped(job string, skipped *tasks.InputError) error {
-	earlier, cause, err := r.conn.JobHandle(job).FirstCause(r.wait, skipped.Position)
+	earlier, cause, err := r.conn.JobHandle(job).FirstCause(r.waitCtx, skipped.Position)
 	if err != nil || cause == nil {
 		return skipped
 	}

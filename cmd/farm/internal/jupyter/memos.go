@@ -13,9 +13,10 @@ import (
 )
 
 const (
-	// memosMark follows the notebook's namespace in the name of the namespace that has its memos.
-	// Its length is at most that of the ending of a numbered namespace.
-	memosMark = engineMark + "mem"
+	// memosSuffix follows the notebook's namespace in the name of the namespace that has its memos.
+	// It is no longer than the suffix of the last numbered namespace, so it fits wherever that
+	// does.
+	memosSuffix = engineInfix + "mem"
 	// memosVariable is the variable of that namespace: a string with the JSON of the memos.
 	memosVariable = "notes"
 	// maxMemoVersions is the number of recent versions that the memos describe. farm keeps fewer.
@@ -29,7 +30,7 @@ const (
 // see them.
 type memos struct {
 	Targets string   `json:"targets,omitempty"` // the last choice of TARGETS
-	Named   []string `json:"named,omitempty"`   // the targets so far that have no number
+	Named   []string `json:"named,omitempty"`   // earlier targets other than the numbered namespaces
 	// Scattered has, by the name of a list, the TARGETS of its last %scatter. The value is empty if
 	// that %scatter has not finished. An entry is dropped when %%px or %push uses other targets.
 	Scattered map[string]string `json:"scattered"`
@@ -62,80 +63,83 @@ type memos struct {
 var errDamagedMemos = errors.New("the kernel's notes are damaged")
 
 // readMemos returns the memos of a notebook's namespace. They are empty at first.
-func readMemos(ctx context.Context, in *tasks.Namespace) (*memos, error) {
-	n := &memos{Scattered: map[string]string{}, Inferred: map[string]inferredMemo{}, Maps: map[string]mapMemo{}, Before: map[uint64]uint64{}, Restored: map[uint64]uint64{}}
+func readMemos(ctx context.Context, ns *tasks.Namespace) (*memos, error) {
+	memos := &memos{Scattered: map[string]string{}, Inferred: map[string]inferredMemo{}, Maps: map[string]mapMemo{}, Before: map[uint64]uint64{}, Restored: map[uint64]uint64{}}
 	var text string
-	err := in.Get(ctx, memosVariable, &text)
+	err := ns.Get(ctx, memosVariable, &text)
 	if errors.Is(err, tasks.ErrNotFound) {
-		return n, nil
+		return memos, nil
 	} else if err != nil {
 		return nil, err
 	}
-	if json.Unmarshal([]byte(text), n) != nil || n.Scattered == nil || n.Inferred == nil || n.Maps == nil || n.Before == nil || n.Restored == nil {
-		return nil, fmt.Errorf("%w; remove the namespace %s", errDamagedMemos, in.Name())
+	err = json.Unmarshal([]byte(text), memos)
+	hasNullMap := memos.Scattered == nil || memos.Inferred == nil || memos.Maps == nil || memos.Before == nil || memos.Restored == nil
+	if err != nil || hasNullMap {
+		return nil, fmt.Errorf("%w; remove the namespace %s", errDamagedMemos, ns.Name())
 	}
-	return n, nil
+	return memos, nil
 }
 
 func (r *run) memos(ctx context.Context) (*memos, error) {
-	return readMemos(ctx, r.conn.Namespace(r.name+memosMark))
+	return readMemos(ctx, r.conn.Namespace(r.currentNamespace+memosSuffix))
 }
 
 // changeMemos reads, changes and stores the memos.
 func (r *run) changeMemos(ctx context.Context, change func(*memos)) error {
-	n, err := r.memos(ctx)
+	memos, err := r.memos(ctx)
 	if err != nil {
 		return err
 	}
-	change(n)
-	n.Named = n.Named[max(len(n.Named)-maxMemoNames, 0):]
-	if len(n.Scattered) > maxMemoNames {
+	change(memos)
+	memos.Named = memos.Named[max(len(memos.Named)-maxMemoNames, 0):] // keep the newest
+	if len(memos.Scattered) > maxMemoNames {
 		return fmt.Errorf("%w: a notebook can scatter %d different lists; %%reset forgets them", tasks.ErrLimit, maxMemoNames)
 	}
-	if len(n.Maps) > maxMemoMaps {
+	if len(memos.Maps) > maxMemoMaps {
 		return fmt.Errorf("%w: a notebook can have %d unfinished jobs of %%map; %%reset ends them", tasks.ErrLimit, maxMemoMaps)
 	}
-	text, err := json.Marshal(n)
+	text, err := json.Marshal(memos)
 	if err != nil {
 		return err
 	}
-	return r.conn.Namespace(r.name+memosMark).Set(ctx, memosVariable, string(text))
+	return r.conn.Namespace(r.currentNamespace+memosSuffix).Set(ctx, memosVariable, string(text))
 }
 
 // keepVersionsOf keeps only the facts about recent versions of the given namespace. If the memos
 // describe a removed namespace with the same name, it forgets all versions.
-func (n *memos) keepVersionsOf(info *tasks.NamespaceInfo) {
-	other := !n.Created.Equal(info.Created)
-	stale := func(version, _ uint64) bool { return other || version+maxMemoVersions < info.Version }
-	maps.DeleteFunc(n.Before, stale)
-	maps.DeleteFunc(n.Restored, stale)
-	maps.DeleteFunc(n.InferredBefore, func(version uint64, _ map[string]inferredMemo) bool { return stale(version, 0) })
-	if other {
-		n.Created, n.Remote = info.Created, ""
+func (m *memos) keepVersionsOf(info *tasks.NamespaceInfo) {
+	recreated := !m.Created.Equal(info.Created)
+	stale := func(version, _ uint64) bool { return recreated || version+maxMemoVersions < info.Version }
+	maps.DeleteFunc(m.Before, stale)
+	maps.DeleteFunc(m.Restored, stale)
+	maps.DeleteFunc(m.InferredBefore, func(version uint64, _ map[string]inferredMemo) bool { return stale(version, 0) })
+	if recreated {
+		m.Created = info.Created
+		m.Remote = ""
 	}
 }
 
 // setInferred replaces Inferred. version is the newest version of the namespace, and InferredBefore
 // keeps the old content for %undo.
-func (n *memos) setInferred(version uint64, inferred map[string]inferredMemo) {
-	if maps.Equal(n.Inferred, inferred) {
+func (m *memos) setInferred(version uint64, inferred map[string]inferredMemo) {
+	if maps.Equal(m.Inferred, inferred) {
 		return
 	}
-	if n.InferredBefore == nil {
-		n.InferredBefore = map[uint64]map[string]inferredMemo{}
+	if m.InferredBefore == nil {
+		m.InferredBefore = map[uint64]map[string]inferredMemo{}
 	}
-	if n.InferredBefore[version] == nil {
-		n.InferredBefore[version] = n.Inferred
+	if m.InferredBefore[version] == nil {
+		m.InferredBefore[version] = m.Inferred
 	}
-	n.Inferred = inferred
+	m.Inferred = inferred
 }
 
 // inferredAt returns the content that Inferred had at a recent version.
-func (n *memos) inferredAt(version uint64) map[string]inferredMemo {
-	for _, changed := range slices.Sorted(maps.Keys(n.InferredBefore)) {
-		if changed > version {
-			return n.InferredBefore[changed]
+func (m *memos) inferredAt(version uint64) map[string]inferredMemo {
+	for _, changedAt := range slices.Sorted(maps.Keys(m.InferredBefore)) {
+		if changedAt > version {
+			return m.InferredBefore[changedAt]
 		}
 	}
-	return n.Inferred
+	return m.Inferred
 }

@@ -25,12 +25,13 @@ func onceFlags(f *flag.FlagSet, o *magicOptions) { f.StringVar(&o.onceID, "id", 
 
 // onceMagic is a %scatter or %push with --id.
 type onceMagic struct {
-	*warning.NamedSets
-	parts map[string][]byte // the value for each target
+	*warning.NamedSets                   // collects the targets that skip the ID, or have run it with another value
+	parts              map[string][]byte // the value for each target
 }
 
 // storeInTargets calls store for each target. With --id, it says in one line where the magic is
-// skipped, and returns one error for all conflicts.
+// skipped, and returns one error for all conflicts. isSkipped reports whether any target has
+// skipped the magic.
 func (r *run) storeInTargets(s step, targets []string, parts [][]byte, store func(i int) error) (isSkipped bool, _ error) {
 	if s.options.onceID == "" {
 		return false, r.forEachTogether(targets, store)
@@ -42,10 +43,11 @@ func (r *run) storeInTargets(s step, targets []string, parts [][]byte, store fun
 	r.once = once
 	defer func() { r.once = nil }()
 	err := r.forEachTogether(targets, func(i int) error {
-		if err := store(i); !once.Refuses(targets[i]) {
-			return err
+		err := store(i)
+		if once.Refuses(targets[i]) {
+			return nil // once.Conflict reports this target below
 		}
-		return nil
+		return err
 	})
 	notice := once.Notice()
 	if notice != "" {
@@ -58,16 +60,16 @@ func (r *run) storeInTargets(s step, targets []string, parts [][]byte, store fun
 func (r *run) storeOnce(before *scope, name, typ string, encoded []byte) error {
 	ns, once := before.namespace, r.once
 	hash := fmt.Sprintf("%.12x", sha256.Sum256(fmt.Appendf(nil, "%q %q %q", once.ID, ns, name)))
-	value := fmt.Sprintf(`"%x"`, sha256.Sum256(once.parts[ns]))
-	// Only a kernel of release 0.11 runs a cell with sealID.
-	sealID, moveID := "set-"+hash, "assign-"+hash
+	valueHash := fmt.Sprintf(`"%x"`, sha256.Sum256(once.parts[ns]))
+	setID := once.ID + "=" + name // the ID under which the farm records the SetJSON
 	declareID := fmt.Sprintf("declare-%s-%.4x", hash, sha256.Sum256([]byte(typ)))
+	moveID := "assign-" + hash
+	legacyID := "set-" + hash // only a kernel of release 0.11 begins to use this ID
 	// A repetition must take the same branch below as the first run, so find out which IDs have
 	// run.
 	hasRun := map[string]bool{}
-	setID := once.ID + "=" + name // the ID under which the farm records the SetJSON
-	for _, id := range []string{sealID, moveID, declareID, setID} {
-		found, err := r.conn.Namespace(ns).HasRun(r.work, id)
+	for _, id := range []string{legacyID, moveID, declareID, setID} {
+		found, err := r.conn.Namespace(ns).HasRun(r.workCtx, id)
 		if err != nil {
 			return err
 		}
@@ -75,44 +77,47 @@ func (r *run) storeOnce(before *scope, name, typ string, encoded []byte) error {
 	}
 	isNew := !hasRun[setID] && !hasRun[moveID]
 	switch {
-	case hasRun[sealID]:
-		return r.runOnce(ns, sealID, value, true)
+	case hasRun[legacyID]:
+		return r.runWithID(ns, legacyID, valueHash, true)
 	case hasRun[declareID], isNew && !before.hasType(name, typ):
-		if err := r.runOnce(ns, declareID, cell.Replacing(fmt.Sprintf("var %s %s", name, typ)), false); err != nil {
+		// Declare the variable, and set it below.
+		if err := r.runWithID(ns, declareID, cell.Replacing(fmt.Sprintf("var %s %s", name, typ)), false); err != nil {
 			return err
 		}
 	case hasRun[moveID], isNew && before.sharesMemory(name):
-		next := name + nextSuffix + hash
+		// As in assignByCell, the value passes through a temporary variable. The comment in the
+		// moving cell makes another value a conflict, and the last cell removes that variable.
+		temporary := name + nextSuffix + hash
 		if isNew {
-			if err := r.runDeclaration(ns, fmt.Sprintf("var %s %s", next, typ)); err != nil {
+			if err := r.runDeclaration(ns, fmt.Sprintf("var %s %s", temporary, typ)); err != nil {
 				return err
 			}
-			if err := r.setList(r.setterOf(ns), next, encoded); err != nil {
+			if err := r.setList(r.handleForSet(ns), temporary, encoded); err != nil {
 				return err
 			}
 		}
-		if err := r.runOnce(ns, moveID, moveCell(name, next, typ)+" // "+value, !isNew); err != nil {
+		if err := r.runWithID(ns, moveID, moveCell(name, temporary, typ)+" // "+valueHash, !isNew); err != nil {
 			return err
 		}
-		return r.runOnce(ns, moveID+"-end", cell.Replacing("", next), false)
+		return r.runWithID(ns, moveID+"-end", cell.Replacing("", temporary), false)
 	}
 	// With the context of Gather, once collects the skips and conflicts of all targets.
-	return r.setterOf(ns).WithID(once.ID).SetJSON(once.Gather(r.wait), name, encoded)
+	return r.handleForSet(ns).WithID(once.ID).SetJSON(once.Gather(r.waitCtx), name, encoded)
 }
 
-// runOnce runs a cell of a magic with --id. isSkipped is true for a cell that has run before and
+// runWithID runs a cell of a magic with --id. isRepeated is true for a cell that has run before and
 // whose source contains the hash of the value. A conflict of IDs then means that the value has
 // changed.
-func (r *run) runOnce(ns, id, source string, isSkipped bool) error {
-	info, err := r.conn.Run(r.wait, tasks.Task{ID: id, Namespace: ns, Source: source, Timeout: r.timeout})
+func (r *run) runWithID(ns, id, source string, isRepeated bool) error {
+	info, err := r.conn.Run(r.waitCtx, tasks.Task{ID: id, Namespace: ns, Source: source, Timeout: r.timeout})
 	switch {
-	case info == nil && isSkipped && errors.Is(err, tasks.ErrConflict):
+	case info == nil && isRepeated && errors.Is(err, tasks.ErrConflict):
 		return r.once.Refuse(ns, err, tasks.ErrConflict)
 	case info == nil:
 		return err
 	case info.State != tasks.Succeeded: // drop the failed task, because the next run needs its ID
-		return errors.Join(r.explain(err, ns, source), r.conn.Drop(r.wait, id))
-	case isSkipped:
+		return errors.Join(r.explainTask(err, ns, source), r.conn.Drop(r.waitCtx, id))
+	case isRepeated:
 		r.once.Skip(ns, cmp.Or(info.RanAt, info.Finished))
 	}
 	r.showRemoved(ns, info)
@@ -126,13 +131,18 @@ func (r *run) emptyOldParts(id string, targets, engines []string, name string, i
 	if err != nil {
 		return err
 	}
-	silent := (&warning.NamedSets{ID: id, Variable: name}).Gather(r.wait)
-	return r.forEach(others, func(i int) error {
-		in, id := r.conn.Namespace(others[i]), id+".rest"
-		hasRun, err := in.HasRun(r.work, id+"="+name)
-		if isOfLaterCell := isRepeated && !hasRun; err != nil || isOfLaterCell {
+	// Nobody reads these NamedSets, so the user gets no notice of a skipped set.
+	silent := (&warning.NamedSets{ID: id, Variable: name}).Gather(r.waitCtx)
+	return r.forEachTarget(others, func(i int) error {
+		ns := r.conn.Namespace(others[i])
+		restID := id + ".rest"
+		hasRun, err := ns.HasRun(r.workCtx, restID+"="+name)
+		if err != nil {
 			return err
 		}
-		return in.WithID(id).SetJSON(silent, name, []byte("[]"))
+		if isRepeated && !hasRun {
+			return nil // the first run has not found this list, so a later cell has created it
+		}
+		return ns.WithID(restID).SetJSON(silent, name, []byte("[]"))
 	})
 }

@@ -17,11 +17,11 @@ import (
 const (
 	// maxPrinted is the number of printed bytes that the notebook shows of one cell.
 	maxPrinted = 1 << 20
-	// maxDisplayed is the number of bytes of tables, pictures and other values that it shows of one
-	// cell.
+	// maxDisplayed is the number of bytes of tables, pictures and other values that the notebook
+	// shows of one cell.
 	maxDisplayed = 32 << 20
-	// flushEvery is the interval at which the kernel sends printed text and progress.
-	flushEvery = 100 * time.Millisecond
+	// flushInterval is the interval at which the kernel sends printed text and progress.
+	flushInterval = 100 * time.Millisecond
 )
 
 // streamNames are the streams in the order in which a flush sends them.
@@ -30,25 +30,25 @@ var streamNames = [...]string{"stdout", "stderr"}
 // output collects the output of a cell, and publishes it in few messages. It is safe for concurrent
 // use.
 type output struct {
-	publish func(kind string, content object)
-	count   int // number of the cell
+	publish        func(kind string, content object)
+	executionCount int // number of the cell
 	// In a batch run nobody watches. The messages then do not depend on time, so each run gives the
 	// same file.
-	batch bool
-	stop  func()
+	batch        bool
+	stopFlushing func()
 
-	mu        sync.Mutex
-	pending   map[string][]byte // text that is not sent yet, by stream
-	printed   int               // bytes that the cell has printed
-	toldOfCut bool              // the notebook has the message that text is missing
-	displayed int               // bytes of its values
-	bar       *progressBar      // the bar whose newest state is not sent yet, or nil
+	mu                 sync.Mutex
+	pending            map[string][]byte // text that is not sent yet, by stream
+	printed            int               // bytes that the cell has printed
+	reportedTruncation bool              // the notebook has the message that text is missing
+	displayed          int               // bytes of its values
+	pendingBar         *progressBar      // the bar whose newest state is not sent yet, or nil
 }
 
 func newOutput(publish func(string, object), count int, batch bool) *output {
-	o := &output{publish: publish, count: count, batch: batch, stop: func() {}, pending: map[string][]byte{}}
+	o := &output{publish: publish, executionCount: count, batch: batch, stopFlushing: func() {}, pending: map[string][]byte{}}
 	if !batch {
-		o.stop = repeat(flushEvery, func() {
+		o.stopFlushing = startTicker(flushInterval, func() {
 			o.mu.Lock()
 			defer o.mu.Unlock()
 			o.flush(false)
@@ -57,6 +57,7 @@ func newOutput(publish func(string, object), count int, batch bool) *output {
 	return o
 }
 
+// streamWriter adds text to one stream of an output, up to maxPrinted.
 type streamWriter struct {
 	o    *output
 	name string
@@ -86,22 +87,22 @@ func (o *output) isFull() bool {
 func (o *output) flush(final bool) {
 	for _, name := range streamNames {
 		text := o.pending[name]
-		n := len(text)
+		sendable := len(text)
 		if !final || o.printed > maxPrinted {
-			n = wholeCharacters(text)
+			sendable = wholeCharacters(text)
 		}
-		if n > 0 {
-			o.publish("stream", object{"name": name, "text": string(text[:n])})
-			o.pending[name] = text[n:]
+		if sendable > 0 {
+			o.publish("stream", object{"name": name, "text": string(text[:sendable])})
+			o.pending[name] = text[sendable:]
 		}
 	}
-	if o.printed > maxPrinted && !o.toldOfCut {
-		o.toldOfCut = true
+	if o.printed > maxPrinted && !o.reportedTruncation {
+		o.reportedTruncation = true
 		o.publish("stream", object{"name": "stderr", "text": fmt.Sprintf("\nfarm: a notebook shows only the first %d MiB that a cell prints\n", maxPrinted>>20)})
 	}
-	if o.bar != nil {
-		o.bar.send()
-		o.bar = nil
+	if o.pendingBar != nil {
+		o.pendingBar.send()
+		o.pendingBar = nil
 	}
 }
 
@@ -118,9 +119,9 @@ func wholeCharacters(text []byte) int {
 	return len(text)
 }
 
-// close sends the rest.
+// close stops the periodic flushes, and sends the pending text.
 func (o *output) close() {
-	o.stop()
+	o.stopFlushing()
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.flush(true)
@@ -128,7 +129,7 @@ func (o *output) close() {
 
 // result shows the value of Go code.
 func (o *output) result(data object) {
-	o.show("execute_result", data, object{"execution_count": o.count})
+	o.show("execute_result", data, object{"execution_count": o.executionCount})
 }
 
 // display shows any other value.
@@ -139,6 +140,8 @@ func (o *output) note(format string, args ...any) {
 	o.display(object{"text/plain": present.Visible(fmt.Sprintf(format, args...))})
 }
 
+// show publishes a value after the pending text, up to maxDisplayed. data has the forms of the
+// value by their media types, and content the other fields of the message.
 func (o *output) show(kind string, data, content object) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -174,14 +177,16 @@ func (b *progressBar) set(done, total int64, message string) {
 	}
 	b.o.mu.Lock()
 	defer b.o.mu.Unlock()
-	b.data, b.o.bar = barBundle(done, total, message), b
+	b.data = barBundle(done, total, message)
+	b.o.pendingBar = b
 }
 
 // finish shows a full bar, also in a batch run.
 func (b *progressBar) finish(total int64) {
 	b.o.mu.Lock()
 	defer b.o.mu.Unlock()
-	b.data, b.o.bar = barBundle(total, total, ""), b
+	b.data = barBundle(total, total, "")
+	b.o.pendingBar = b
 	b.o.flush(true)
 }
 
@@ -189,17 +194,19 @@ func (b *progressBar) finish(total int64) {
 func (b *progressBar) remove() {
 	b.o.mu.Lock()
 	defer b.o.mu.Unlock()
-	b.o.bar = nil
+	b.o.pendingBar = nil
 	if b.id != "" {
 		b.data = object{"text/plain": ""}
 		b.send()
 	}
 }
 
+// send shows the bar, or replaces it if it is visible. The caller must hold the output's mutex.
 func (b *progressBar) send() {
 	kind := "update_display_data"
 	if b.id == "" {
-		kind, b.id = "display_data", tasks.NewID()
+		kind = "display_data"
+		b.id = tasks.NewID()
 	}
 	b.o.publish(kind, object{"data": b.data, "metadata": object{}, "transient": object{"display_id": b.id}})
 }

@@ -13,54 +13,65 @@ import (
 	"farm/tasks"
 )
 
+// This file has what the magics with targets share, and then %scatter and %gather.
+
 // label returns the text before the output of a target.
 func (r *run) label(target string) string {
-	if isEngineOf(r.name, target) {
-		target = strings.TrimPrefix(target, r.name+engineMark)
+	if isEngineOf(r.currentNamespace, target) {
+		target = strings.TrimPrefix(target, r.currentNamespace+engineInfix)
 	}
 	return "[" + target + "]"
 }
 
-// forEach calls do for all targets concurrently. It returns one error, in which targets with the
-// same failure are listed together.
-func (r *run) forEach(targets []string, do func(i int) error) error {
+// forEachTarget calls do for all targets concurrently. It returns one error, in which targets with
+// the same failure are listed together.
+func (r *run) forEachTarget(targets []string, do func(i int) error) error {
 	errs := make([]error, len(targets))
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for i := range targets {
-		all.Go(func() { errs[i] = do(i) })
+		wg.Go(func() { errs[i] = do(i) })
 	}
-	all.Wait()
-	var texts []string
-	labels, failed := map[string][]string{}, 0
+	wg.Wait()
+	return r.joinFailures(targets, errs)
+}
+
+// joinFailures returns one error for the errors of all targets, or nil if there are none.
+func (r *run) joinFailures(targets []string, errs []error) error {
+	var texts []string              // the different failures, in the order of the targets
+	labels := map[string][]string{} // of the targets with each text
+	failed := 0
 	for i, err := range errs {
-		if err != nil {
-			e := describe(err)
-			text := strings.TrimRight(cmp.Or(e.text, e.Error()), "\n")
-			if labels[text] == nil {
-				texts = append(texts, text)
-			}
-			labels[text], failed = append(labels[text], r.label(targets[i])), failed+1
+		if err == nil {
+			continue
 		}
+		failure := asCellError(err)
+		text := strings.TrimRight(cmp.Or(failure.text, failure.Error()), "\n")
+		if labels[text] == nil {
+			texts = append(texts, text)
+		}
+		labels[text] = append(labels[text], r.label(targets[i]))
+		failed++
 	}
 	if failed == 0 {
 		return nil
 	}
-	e := &cellError{kind: describe(cmp.Or(errs...)).kind, message: fmt.Sprintf("failed in %d of %d namespaces", failed, len(targets))}
+	first := asCellError(cmp.Or(errs...))
+	joined := &cellError{kind: first.kind, message: fmt.Sprintf("failed in %d of %d namespaces", failed, len(targets))}
 	for _, text := range texts {
-		e.text += strings.Join(labels[text], " ") + "\n" + text + "\n"
+		joined.text += strings.Join(labels[text], " ") + "\n" + text + "\n"
 	}
-	e.text += "The cell " + e.message + "."
-	return e
+	joined.text += "The cell " + joined.message + "."
+	return joined
 }
 
-// forEachTogether is like forEach, for a function that sets a variable in each target. The function
-// must get the namespace from setterOf. If a loop runs in the targets, all these changes take
-// effect between the same two rounds.
+// forEachTogether is like forEachTarget, for a function that sets a variable in each target. The
+// function must get the namespace from handleForSet. If a loop runs in the targets, all these
+// changes take effect between the same two rounds.
 func (r *run) forEachTogether(targets []string, do func(i int) error) error {
-	defer r.setters.Clear()
-	err := r.conn.View(targets...).Together(r.wait, func(_ context.Context, n *tasks.Namespace) error {
-		r.setters.Store(n.Name(), n)
-		return do(slices.Index(targets, n.Name()))
+	defer r.jointHandles.Clear()
+	err := r.conn.View(targets...).Together(r.waitCtx, func(_ context.Context, ns *tasks.Namespace) error {
+		r.jointHandles.Store(ns.Name(), ns)
+		return do(slices.Index(targets, ns.Name()))
 	})
 	failed, ok := errors.AsType[*tasks.ViewError](err)
 	if !ok {
@@ -70,13 +81,13 @@ func (r *run) forEachTogether(targets []string, do func(i int) error) error {
 	for _, f := range failed.Failed {
 		errs[f.Namespace] = f.Err
 	}
-	return r.forEach(targets, func(i int) error { return errs[targets[i]] })
+	return r.forEachTarget(targets, func(i int) error { return errs[targets[i]] })
 }
 
-// setterOf returns the handle through which a magic sets a variable in a namespace. During
+// handleForSet returns the handle through which a magic sets a variable in a namespace. During
 // forEachTogether, that handle belongs to the joint change.
-func (r *run) setterOf(name string) *tasks.Namespace {
-	if n, ok := r.setters.Load(name); ok {
+func (r *run) handleForSet(name string) *tasks.Namespace {
+	if n, ok := r.jointHandles.Load(name); ok {
 		return n.(*tasks.Namespace)
 	}
 	return r.conn.Namespace(name)
@@ -108,19 +119,19 @@ func (r *run) showLabelled(label string, info *tasks.Info) {
 // scatter runs %scatter. The parts have the type of the list.
 func (r *run) scatter(s step) error {
 	name := s.args[0]
-	targets, choice, err := r.findTargets(r.work, r.conn, s.args[1:])
+	targets, choice, err := r.findTargets(r.workCtx, r.conn, s.args[1:])
 	if err != nil {
 		return err
 	}
-	scope, err := r.scope(r.name)
+	scope, err := r.scope(r.currentNamespace)
 	if err != nil {
 		return err
 	}
-	element, err := scope.element(name)
+	element, err := scope.elementType(name)
 	if err != nil {
 		return err
 	}
-	if err := r.fetch(scope, name); err != nil {
+	if err := r.fetchValues(scope, name); err != nil {
 		return err
 	}
 	parts, err := scope.split(name, len(targets))
@@ -138,15 +149,16 @@ func (r *run) scatter(s step) error {
 	if err := r.removeOldParts(targets, name, s.options.onceID, isRepeated); err != nil {
 		return err
 	}
-	return r.changeMemos(r.wait, func(n *memos) { n.Scattered[name] = choice })
+	// This entry marks the %scatter as finished, and lets %gather find the parts.
+	return r.changeMemos(r.waitCtx, func(memos *memos) { memos.Scattered[name] = choice })
 }
 
 // gatherTargets returns the namespaces of a %gather.
 func (r *run) gatherTargets(s step) ([]string, error) {
-	if len(s.args) == 1 {
+	if len(s.args) == 1 { // no TARGETS
 		return r.findParts(s.args[0])
 	}
-	targets, choice, err := r.findTargets(r.work, r.conn, s.args[1:])
+	targets, choice, err := r.findTargets(r.workCtx, r.conn, s.args[1:])
 	if err != nil {
 		return nil, err
 	}
@@ -164,11 +176,11 @@ func (r *run) gather(s step) error {
 		return err
 	}
 	return r.collect(targets, name, name, func(from *scope) (string, []byte, error) {
-		element, err := from.element(name)
-		if err != nil { // a single value, or an error that r.wrap reports too
-			return r.wrap(from, name)
+		element, err := from.elementType(name)
+		if err != nil { // a single value, or an error that wrapInPart reports too
+			return r.wrapInPart(from, name)
 		}
-		if err := r.fetch(from, name); err != nil {
+		if err := r.fetchValues(from, name); err != nil {
 			return "", nil, err
 		}
 		whole, err := from.split(name, 1) // one part with the whole list

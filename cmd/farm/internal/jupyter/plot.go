@@ -12,40 +12,43 @@ import (
 // maxPlotted is the greatest size of a variable that %plot reads, in bytes of JSON.
 const maxPlotted = 64 << 20
 
-// plot runs %plot.
+// chartKinds has the values of KIND.
+var chartKinds = map[string]present.ChartKind{"line": present.LineChart, "scatter": present.ScatterChart, "bar": present.BarChart, "hist": present.Histogram}
+
+// plot runs "%plot KIND [X] Y...". Each argument after KIND is a path: VARIABLE or VARIABLE.FIELD.
 func (r *run) plot(s step) error {
-	kind, ok := map[string]present.ChartKind{"line": present.LineChart, "scatter": present.ScatterChart, "bar": present.BarChart, "hist": present.Histogram}[s.args[0]]
+	kind, ok := chartKinds[s.args[0]]
 	if !ok {
 		return s.usageError(console.QuoteStart(s.args[0]) + " is not line, scatter, bar or hist")
 	}
 	chart := present.Chart{Kind: kind, Title: s.options.title, Bins: s.options.bins}
 	paths := s.args[1:]
-	c, err := r.column(paths[0])
+	col, err := r.readColumn(paths[0])
 	if err != nil {
 		return err
 	}
 	var keys present.KeyAxis
 	// A map whose keys are times or numbers brings its own horizontal axis.
-	_, _, isKeyed := present.EntriesOf(c.value)
+	_, _, isKeyed := present.EntriesOf(col.value)
 	isKeyed = isKeyed && kind != present.BarChart
 	var x []float64
 	hasX := kind != present.Histogram && len(paths) > 1 && !isKeyed
 	if hasX {
-		if x, err = r.setX(s, &chart, paths[0], c); err != nil {
+		if x, err = r.setX(s, &chart, paths[0], col); err != nil {
 			return err
 		}
 		paths = paths[1:]
 	}
 	for i, path := range paths {
-		if hasX || i > 0 {
-			if c, err = r.column(path); err != nil {
+		if hasX || i > 0 { // otherwise col has this path already
+			if col, err = r.readColumn(path); err != nil {
 				return err
 			}
 		}
 		if isKeyed {
-			err = addEntries(&chart, &keys, path, c)
+			err = addEntries(&chart, &keys, path, col)
 		} else {
-			err = r.addSeries(s, &chart, path, c, x)
+			err = r.addSeries(s, &chart, path, col, x)
 		}
 		if err != nil {
 			return err
@@ -68,54 +71,54 @@ func (r *run) plot(s step) error {
 }
 
 // setX takes the horizontal axis of a chart from an argument: labels for bars, and else times or
-// numbers. It returns the X of the series.
-func (r *run) setX(s step, chart *present.Chart, path string, c column) ([]float64, error) {
+// numbers. It returns the X of the series, which is nil for bars.
+func (r *run) setX(s step, chart *present.Chart, path string, col column) ([]float64, error) {
 	chart.XLabel = path
-	texts, isText := c.texts()
+	texts, isText := col.texts()
 	if chart.Kind == present.BarChart && isText {
 		chart.Labels = texts
-		return nil, r.nameLabels(chart, c)
+		return nil, r.nameLabels(chart, col)
 	}
 	if x, ok := present.TimesOf(texts); ok {
 		chart.XTime = true
 		return x, nil
 	}
-	series, err := c.series()
+	allSeries, err := col.series()
 	if err != nil {
 		return nil, err
 	}
-	if len(series) != 1 {
-		return nil, s.usageError(fmt.Sprintf("%s has %d columns, but X must be one", path, len(series)))
+	if len(allSeries) != 1 {
+		return nil, s.usageError(fmt.Sprintf("%s has %d columns, but X must be one", path, len(allSeries)))
 	}
 	if chart.Kind != present.BarChart {
-		return append([]float64{}, series[0].Y...), nil
+		return append([]float64{}, allSeries[0].Y...), nil
 	}
-	for _, n := range series[0].Y {
+	for _, n := range allSeries[0].Y {
 		chart.Labels = append(chart.Labels, strconv.FormatFloat(n, 'f', -1, 64))
 	}
-	return nil, r.nameLabels(chart, c)
+	return nil, r.nameLabels(chart, col)
 }
 
 // nameLabels replaces the labels of bars by the texts of their method String, if they have one.
 // Only a cell can call that, so the texts come from the display of the variable.
-func (r *run) nameLabels(chart *present.Chart, c column) error {
+func (r *run) nameLabels(chart *present.Chart, col column) error {
 	if len(chart.Labels) > present.MaxBars {
 		return nil // SVG refuses the chart
 	}
-	scope, err := r.scope(r.name)
+	scope, err := r.scope(r.currentNamespace)
 	if err != nil {
 		return err
 	}
-	label, isKey := c.labelType(scope.typeOf(c.variable))
+	label, isKey := col.labelType(scope.typeOf(col.variable))
 	if label == nil || !hasString(label) {
 		return nil
 	}
 	// A cell with only the name of the variable displays its value.
-	info, err := r.runTask(r.name, c.variable, ignoreEvent)
+	info, err := r.runTask(r.currentNamespace, col.variable, ignoreEvent)
 	if err != nil {
 		return err
 	}
-	texts, _ := present.TextsOf([]byte(info.Shown), c.field.inJSON)
+	texts, _ := present.TextsOf([]byte(info.Shown), col.field.inJSON)
 	if isKey {
 		texts = present.KeysOf([]byte(info.Shown))
 	}
@@ -133,27 +136,27 @@ func hasString(t types.Type) bool {
 
 // addSeries adds the numbers of an argument to a chart. A bar chart without an X takes its labels
 // from a map.
-func (r *run) addSeries(s step, chart *present.Chart, path string, c column, x []float64) error {
+func (r *run) addSeries(s step, chart *present.Chart, path string, col column, x []float64) error {
 	if chart.Kind == present.BarChart && chart.XLabel == "" {
-		labels, y, ok := present.BarsOf(c.value.JSON)
-		if !ok || c.field.inGo != "" {
+		labels, y, ok := present.BarsOf(col.value.JSON)
+		if !ok || col.field.inGo != "" {
 			return s.usageError("a bar chart needs a map of numbers, or labels as X and numbers as Y")
 		}
 		chart.Labels, chart.Series = labels, []present.Series{{Name: path, Y: y}}
-		return r.nameLabels(chart, c)
+		return r.nameLabels(chart, col)
 	}
-	series, err := c.series()
-	for _, one := range series {
-		one.X = x
-		chart.Series = append(chart.Series, one)
+	allSeries, err := col.series()
+	for _, series := range allSeries {
+		series.X = x
+		chart.Series = append(chart.Series, series)
 	}
 	return err
 }
 
 // addEntries adds the values of a map to a chart. Except in a histogram, its keys are the
 // horizontal axis.
-func addEntries(chart *present.Chart, axis *present.KeyAxis, path string, c column) error {
-	keys, values, ok := present.EntriesOf(c.value)
+func addEntries(chart *present.Chart, axis *present.KeyAxis, path string, col column) error {
+	keys, values, ok := present.EntriesOf(col.value)
 	if !ok {
 		return fmt.Errorf("cannot draw %s beside a map: it is not a map whose keys are times or numbers", path)
 	}
@@ -164,11 +167,11 @@ func addEntries(chart *present.Chart, axis *present.KeyAxis, path string, c colu
 		}
 		chart.XTime = axis.IsTime()
 	}
-	c.value = values
-	series, err := c.series()
-	for _, one := range series {
-		one.X = x
-		chart.Series = append(chart.Series, one)
+	col.value = values
+	allSeries, err := col.series()
+	for _, series := range allSeries {
+		series.X = x
+		chart.Series = append(chart.Series, series)
 	}
 	return err
 }

@@ -10,18 +10,18 @@ import (
 	"farm/tasks"
 )
 
-// push runs %push. The value travels as a list with one element.
+// push runs "%push NAME [TARGETS]". The value travels as a list with one element.
 func (r *run) push(s step) error {
 	name := s.args[0]
-	targets, choice, err := r.findTargets(r.work, r.conn, s.args[1:])
+	targets, choice, err := r.findTargets(r.workCtx, r.conn, s.args[1:])
 	if err != nil {
 		return err
 	}
-	from, err := r.scope(r.name)
+	from, err := r.scope(r.currentNamespace)
 	if err != nil {
 		return err
 	}
-	typ, part, err := r.wrap(from, name)
+	typ, part, err := r.wrapInPart(from, name)
 	if err != nil {
 		return err
 	}
@@ -33,24 +33,24 @@ func (r *run) push(s step) error {
 	return err
 }
 
-// pull runs %pull.
+// pull runs "%pull LIST = NAME [TARGETS]".
 func (r *run) pull(s step) error {
 	list, name := s.args[0], s.args[2]
 	if s.args[1] != "=" || !token.IsIdentifier(list) {
 		return s.usageError("the name of the list and = must come first")
 	}
-	targets, choice, err := r.findTargets(r.work, r.conn, s.args[3:])
+	targets, choice, err := r.findTargets(r.workCtx, r.conn, s.args[3:])
 	if err != nil {
 		return err
 	}
 	if err := r.recordChoice(choice); err != nil {
 		return err
 	}
-	return r.collect(targets, list, name, func(from *scope) (string, []byte, error) { return r.wrap(from, name) })
+	return r.collect(targets, list, name, func(from *scope) (string, []byte, error) { return r.wrapInPart(from, name) })
 }
 
-// wrap returns the type of a variable, and a part whose only element is its value.
-func (r *run) wrap(from *scope, name string) (typ string, part []byte, err error) {
+// wrapInPart returns the type of a variable, and a part whose only element is its value.
+func (r *run) wrapInPart(from *scope, name string) (typ string, part []byte, err error) {
 	if err := checkName(name); err != nil {
 		return "", nil, err
 	}
@@ -58,7 +58,7 @@ func (r *run) wrap(from *scope, name string) (typ string, part []byte, err error
 	if !ok {
 		return "", nil, fmt.Errorf("%w: there is no variable %s", tasks.ErrNotFound, name)
 	}
-	if err := r.fetch(from, name); err != nil {
+	if err := r.fetchValues(from, name); err != nil {
 		return "", nil, err
 	}
 	err = from.withCopy(func(l *live.Loaded) error {

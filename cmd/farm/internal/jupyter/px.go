@@ -23,7 +23,7 @@ import (
 
 // pxOptions are the flags of %%px.
 type pxOptions struct {
-	messages      bool
+	messages      bool // --messages
 	partsOnly     bool // --messages=false
 	detach        bool // only with rounds
 	id, resume    string
@@ -58,25 +58,25 @@ func pxFlags(f *flag.FlagSet, o *magicOptions) {
 	})
 }
 
-// parallel runs %%px. It shows the output of each namespace when that and all earlier ones have
-// finished.
-func (r *run) parallel(s step) error {
-	targets, choice, err := r.findTargets(r.work, r.conn, s.args)
+// px runs %%px, as one step of the farm in all targets, or with --rounds as a loop. It shows the
+// output of a target as soon as that target and all earlier ones have finished.
+func (r *run) px(s step) error {
+	targets, choice, err := r.findTargets(r.workCtx, r.conn, s.args)
 	if err != nil {
 		return err
 	}
-	if strings.TrimSpace(s.code) == "" {
+	if strings.TrimSpace(s.code) == "" { // the cell only chooses the targets for later magics
 		return r.recordChoice(choice)
 	}
-	o := s.options.px
-	if o.detach && o.rounds == 0 {
+	flags := s.options.px
+	if flags.detach && flags.rounds == 0 {
 		return fmt.Errorf("%w: --detach needs --rounds", tasks.ErrInvalid)
 	}
-	resumed, err := view.Resumed(r.work, r.conn, o.resume)
+	resumed, err := view.Resumed(r.workCtx, r.conn, flags.resume)
 	if err != nil {
 		return err
 	}
-	task := tasks.Task{ID: o.id, Timeout: r.timeout, Retries: o.retries, CPUs: o.cpus, Memory: o.memory}
+	task := tasks.Task{ID: flags.id, Timeout: r.timeout, Retries: flags.retries, CPUs: flags.cpus, Memory: flags.memory}
 	if task.ID == "" && resumed == nil { // %undo needs the ID of the step
 		task.ID = tasks.NewID()
 	}
@@ -85,14 +85,15 @@ func (r *run) parallel(s step) error {
 	}
 	bar := r.out.progressBar()
 	defer bar.remove()
-	failures, ids := map[string]error{}, map[string]string{}
+	failures := map[string]error{} // by target
+	taskIDs := map[string]string{} // by target
 	options := tasks.StepOptions{
 		Cancel:     true,
 		Resume:     resumed,
-		StoreEvery: o.storeEvery,
+		StoreEvery: flags.storeEvery,
 		Prepare: func(t *tasks.Task) error {
-			t.Source = cell.Replacing(assist.New(r.conn, t.Namespace).Rasterize(r.work, s.code))
-			if err := assist.CheckIn(r.work, r.conn, t.Namespace, "", t.Source); err != nil && !assist.IsSkipped(r.work, r.conn, t.Namespace, o.id) {
+			t.Source = cell.Replacing(assist.New(r.conn, t.Namespace).Rasterize(r.workCtx, s.code))
+			if err := assist.CheckIn(r.workCtx, r.conn, t.Namespace, "", t.Source); err != nil && !assist.IsSkipped(r.workCtx, r.conn, t.Namespace, flags.id) {
 				return err
 			}
 			return nil
@@ -105,62 +106,74 @@ func (r *run) parallel(s step) error {
 		Result: func(target string, info *tasks.Info, err error) {
 			failures[target] = err
 			if info != nil {
-				ids[target] = info.ID
+				taskIDs[target] = info.ID
 				r.showLabelled(r.label(target), info)
 			}
 		},
 	}
 	var news view.LoopNews
-	if o.rounds > 0 { // a typo would leave a failed loop behind
+	if flags.rounds > 0 {
+		// Check the code first, because a typo would leave a failed loop behind.
 		task.Source = cell.Replacing(s.code)
-		err := assist.CheckIn(r.work, r.conn, targets[0], "", task.Source)
-		if err != nil && !assist.IsLoopSkipped(r.work, r.conn, targets[0], o.id, resumed != nil) {
-			return r.explain(err, targets[0], s.code)
+		err := assist.CheckIn(r.workCtx, r.conn, targets[0], "", task.Source)
+		if err != nil && !assist.IsLoopSkipped(r.workCtx, r.conn, targets[0], flags.id, resumed != nil) {
+			return r.explainTask(err, targets[0], s.code)
 		}
-		// A loop runs the same source in all targets.
-		options.Prepare, options.Rounds, options.Watch = nil, o.rounds, r.watchLoop(bar, &news)
-		options.Detach, options.Cancel = o.detach, !o.detach
-	} else if err := r.warnOfLoop(o.id, targets); err != nil {
+		options.Prepare = nil // a loop runs the same source in all targets
+		options.Rounds = flags.rounds
+		options.Watch = r.watchLoop(bar, &news)
+		options.Detach = flags.detach
+		options.Cancel = !flags.detach
+	} else if err := r.warnOfLoop(flags.id, targets); err != nil {
 		return err
 	}
-	report, err := o.group(r.conn, targets).Step(r.io.WithWarnings(r.work), task, options)
-	if strings.ContainsAny(choice, "*?[") { // a pattern can match other namespaces later
+	report, err := flags.group(r.conn, targets).Step(r.io.WithWarnings(r.workCtx), task, options)
+	// The advice below repeats the choice. A pattern can match other namespaces by then, so the
+	// advice names the targets instead.
+	if strings.ContainsAny(choice, "*?[") {
 		choice = group.Selection(targets)
 	}
 	if refusal, ok := errors.AsType[*tasks.ReplayError](err); ok {
-		refusal.GoOn = "run the cell with the first line " + o.firstLine(o.id, view.ResumeValue(refusal.Resume)) + " " + choice
+		refusal.GoOn = "run the cell with the first line " + flags.firstLine(flags.id, view.ResumeValue(refusal.Resume)) + " " + choice
 		return refusal
 	}
 	if report == nil { // the step has not started
 		return err
 	}
-	report.Notices = news.Untold(report.Notices)
+	report.Notices = news.Untold(report.Notices) // watchLoop has shown the others
 	r.showNotices(report)
 	if err == nil {
-		r.showDetached(o, report, choice)
+		r.showDetached(flags, report, choice)
 		return nil
 	}
-	ofCells := r.forEach(targets, func(i int) error {
-		target := targets[i]
-		if id := ids[target]; id != "" && o.rounds == 0 { // a loop needs its failed tasks
-			assist.RemoveTypo(r.wait, r.io, r.conn, id, failures[target])
-		}
-		return r.explain(failures[target], target, s.code)
-	})
-	if ofCells != nil {
-		err = ofCells
+	cellsErr := r.explainTargets(s, targets, failures, taskIDs)
+	if cellsErr != nil {
+		err = cellsErr
 	} else if len(report.Messages.Failed) > 0 {
 		err = &cellError{kind: "error", message: "a message has failed"}
 	}
 	// Repeating the step would not help if it is complete, or if its ID belongs to other work.
-	lacksOnlyResults := ofCells != nil && view.IsComplete(report)
+	lacksOnlyResults := cellsErr != nil && view.IsComplete(report)
 	if lacksOnlyResults || slices.ContainsFunc(slices.Collect(maps.Values(failures)), view.IsIDConflict) {
 		return err
 	}
-	return o.withRemedy(err, report, choice)
+	return flags.withRemedy(err, report, choice)
 }
 
-// group returns the view of the step.
+// explainTargets returns one error for the targets in which the code of %%px has failed, or nil. It
+// removes the tasks that have not compiled, so that no later retry runs them.
+func (r *run) explainTargets(s step, targets []string, failures map[string]error, taskIDs map[string]string) error {
+	isLoop := s.options.px.rounds != 0
+	return r.forEachTarget(targets, func(i int) error {
+		target := targets[i]
+		if id := taskIDs[target]; id != "" && !isLoop { // a loop needs its failed tasks
+			assist.RemoveTypo(r.waitCtx, r.io, r.conn, id, failures[target])
+		}
+		return r.explainTask(failures[target], target, s.code)
+	})
+}
+
+// group returns the view of the targets, with the choice of --messages if the user has made one.
 func (o pxOptions) group(c *tasks.Client, targets []string) *tasks.View {
 	switch group := c.View(targets...); {
 	case o.messages:
@@ -240,7 +253,7 @@ func (o pxOptions) withRemedy(err error, report *tasks.StepReport, choice string
 	if report.Loop != nil {
 		state, purpose = view.LoopSummary(report.Loop), "To continue the loop"
 	}
-	e := *describe(err)
+	e := *asCellError(err)
 	lines := append([]string{cmp.Or(e.text, e.message)}, view.FailedMessages(report)...)
 	lines = append(lines, state)
 	if l := report.Loop; l != nil && l.Stopping && !l.Storing {
@@ -253,7 +266,7 @@ func (o pxOptions) withRemedy(err error, report *tasks.StepReport, choice string
 
 // warnOfMessages warns if the variables of the targets may lack the effects of messages.
 func (r *run) warnOfMessages(targets []string) error {
-	warning, err := view.MessageWarning(r.work, r.conn.View(targets...), "%%px")
+	warning, err := view.MessageWarning(r.workCtx, r.conn.View(targets...), "%%px")
 	if warning != "" {
 		r.io.Message("%s", warning)
 	}
@@ -262,7 +275,7 @@ func (r *run) warnOfMessages(targets []string) error {
 
 // warnOfLoop warns before a step runs among the tasks of a loop.
 func (r *run) warnOfLoop(id string, targets []string) error {
-	warning, err := view.LoopWarning(r.work, r.conn, id, targets)
+	warning, err := view.LoopWarning(r.workCtx, r.conn, id, targets)
 	if warning != "" {
 		r.io.Message("%s", warning)
 	}

@@ -19,22 +19,23 @@ import (
 // rowPerKeyAdvice continues a message about the table of a map.
 const rowPerKeyAdvice = "%save --row-per-key writes a row for each key, as the notebook shows the map"
 
-// save runs %save.
+// save runs "%save NAME... FILE". It exports one variable of the notebook as JSON, cuts that into
+// rows, and writes them in the format of the file. saveLikeGet handles arrays and other namespaces.
 func (r *run) save(s step) error {
 	name, path := s.args[0], s.args[len(s.args)-1]
 	if err := checkName(name); err != nil {
 		return err
 	}
-	content, err := records.VariableOutputOf(path)
+	output, err := records.VariableOutputOf(path)
 	switch {
 	case err != nil:
 		return usage.Errorf("%s: %v", path, err)
-	case s.options.from != "", content.Format == records.NPY:
+	case s.options.from != "", output.Format == records.NPY:
 		return r.saveLikeGet(s, path)
 	case len(s.args) > 2:
 		return s.usageError("several variables need --from")
 	}
-	declared, err := r.scope(r.name)
+	declared, err := r.scope(r.currentNamespace)
 	if err != nil {
 		return err
 	}
@@ -42,11 +43,12 @@ func (r *run) save(s step) error {
 	if typ == nil {
 		return fmt.Errorf("%w: %s", namespace.ErrNoVariable, name)
 	}
-	isTableOfMap, rowPerKey := content.IsTable() && mapOf(typ) != nil, s.options.rowPerKey
+	rowPerKey := s.options.rowPerKey
+	isTableOfMap := output.IsTable() && mapOf(typ) != nil
 	if rowPerKey && !isTableOfMap {
 		return usage.Errorf("--row-per-key needs a map and the name of a table, such as %s.csv", name)
 	}
-	exported, err := r.export(declared, name, valuejson.ExportOptions{Table: content.IsTable(), RowPerKey: rowPerKey})
+	exported, err := r.export(declared, name, valuejson.ExportOptions{Table: output.IsTable(), RowPerKey: rowPerKey})
 	if err != nil {
 		return err
 	}
@@ -54,9 +56,9 @@ func (r *run) save(s step) error {
 		return fmt.Errorf("%s is not written, because it would lose data of %s. To write it anyway, use %%save --lossy. Then:\n%s",
 			path, name, strings.Join(lacking, "\n"))
 	}
-	zeros := records.NewZeros(content.Format) // restores the zeros that omitempty has dropped
-	rows, schema := fileRows(exported, typ, content, rowPerKey, zeros)
-	notes, err := writeRows(path, content, rows, schema, s.options.rawCSV)
+	zeros := records.NewZeros(output.Format) // restores the zeros that omitempty has dropped
+	rows, schema := fileRows(exported, typ, output, rowPerKey, zeros)
+	notes, err := writeRows(path, output, rows, schema, s.options.rawCSV)
 	isOneRow := isTableOfMap && !rowPerKey && schema != nil && schema.Kind == records.Map
 	switch {
 	case isOneRow && errors.Is(err, records.ErrLimit):
@@ -66,8 +68,10 @@ func (r *run) save(s step) error {
 	case isOneRow:
 		notes = append(notes, "the table has one row, with a column for each key; "+rowPerKeyAdvice)
 	}
+	// The JSON has durations as nanoseconds. A table other than Parquet turns its columns of
+	// durations into texts, so these need no note.
 	losses := slices.DeleteFunc(exported.Losses, func(l valuejson.Loss) bool {
-		return l.Kind == valuejson.LostDuration && content.IsTable() && content.Format != records.Parquet && schema.HasDurations(l.Place)
+		return l.Kind == valuejson.LostDuration && output.IsTable() && output.Format != records.Parquet && schema.HasDurations(l.Place)
 	})
 	for _, note := range append(notes, lossNotes(losses, zeros)...) {
 		r.out.note("%s: %s", path, note)
@@ -88,21 +92,22 @@ func mapOf(t types.Type) *types.Map {
 	return m
 }
 
-// fileRows returns the records of a file for a value of a type, and their schema.
-func fileRows(v valuejson.Exported, t types.Type, content records.Output, rowPerKey bool, zeros *records.Zeros) (rows []json.RawMessage, row *records.Schema) {
-	described, schema := describeSaved(t, v)
-	whole := described.NameColumns(v.JSON)
+// fileRows returns the rows of the file for an exported value of the type t, and the schema of a
+// row.
+func fileRows(exported valuejson.Exported, t types.Type, output records.Output, rowPerKey bool, zeros *records.Zeros) (rows []json.RawMessage, row *records.Schema) {
+	described, schema := describeSaved(t, exported)
+	whole := described.NameColumns(exported.JSON)
 	switch {
 	// A map whose keys have no text form is exported as a list of pairs.
 	case rowPerKey && (whole[0] == '[' || schema.Kind != records.Map):
-		return pairRows(v, records.Pairs(whole), mapOf(t), zeros)
+		return pairRows(exported, records.Pairs(whole), mapOf(t), zeros)
 	case rowPerKey:
 		return records.MapRows(zeros.FillEntries(whole, schema), schema)
-	case content.Format == records.JSON:
+	case output.Format == records.JSON:
 		return []json.RawMessage{whole}, schema
 	}
 	rows, row = savedRows(whole, schema)
-	if content.IsTable() {
+	if output.IsTable() {
 		for i := range rows {
 			rows[i] = zeros.Fill(rows[i], row)
 		}
@@ -110,11 +115,11 @@ func fileRows(v valuejson.Exported, t types.Type, content records.Output, rowPer
 	return rows, row
 }
 
-// describeSaved returns the description of a type in a value, and its schema with the names of the
-// columns.
-func describeSaved(t types.Type, v valuejson.Exported) (*records.Type, *records.Schema) {
+// describeSaved returns the description of t, which is the type of an exported value or of a part
+// of that value, and the schema of t with the names of the columns.
+func describeSaved(t types.Type, exported valuejson.Exported) (*records.Type, *records.Schema) {
 	described, schema := records.TypeOf(t), records.SchemaOf(t)
-	if v.HasUnexported {
+	if exported.HasUnexported {
 		schema = records.VariableSchemaOf(t)
 	}
 	described.NameSchema(schema)
@@ -123,10 +128,10 @@ func describeSaved(t types.Type, v valuejson.Exported) (*records.Type, *records.
 
 // pairRows returns a row for each entry of a map whose keys have no text, and the schema of these
 // rows.
-func pairRows(v valuejson.Exported, pairs []records.Pair, m *types.Map, zeros *records.Zeros) (rows []json.RawMessage, row *records.Schema) {
+func pairRows(exported valuejson.Exported, pairs []records.Pair, m *types.Map, zeros *records.Zeros) (rows []json.RawMessage, row *records.Schema) {
 	var schemas [2]*records.Schema
-	for side, t := range []types.Type{m.Key(), m.Elem()} {
-		described, schema := describeSaved(t, v)
+	for side, t := range []types.Type{m.Key(), m.Elem()} { // a pair is a key and its value
+		described, schema := describeSaved(t, exported)
 		for i := range pairs {
 			pairs[i][side] = zeros.Fill(described.NameColumns(pairs[i][side]), schema)
 		}
@@ -137,25 +142,25 @@ func pairRows(v valuejson.Exported, pairs []records.Pair, m *types.Map, zeros *r
 
 // savedRows returns the records of a value, and their schema: the elements of a list, or else the
 // value itself.
-func savedRows(whole json.RawMessage, s *records.Schema) (rows []json.RawMessage, row *records.Schema) {
-	if s.Kind != records.List && whole[0] != '[' {
-		return []json.RawMessage{whole}, s
+func savedRows(whole json.RawMessage, schema *records.Schema) (rows []json.RawMessage, row *records.Schema) {
+	if schema.Kind != records.List && whole[0] != '[' {
+		return []json.RawMessage{whole}, schema
 	}
 	for _, element := range records.Parts(whole) {
 		rows = append(rows, element)
 	}
-	return rows, s.Elem
+	return rows, schema.Elem
 }
 
 // writeRows replaces a file with records. The notes are about the values that a table changed.
-func writeRows(path string, content records.Output, rows []json.RawMessage, s *records.Schema, rawCSV bool) (notes []string, err error) {
-	file, err := tablefile.CreateOutput(path, content)
+func writeRows(path string, output records.Output, rows []json.RawMessage, schema *records.Schema, rawCSV bool) (notes []string, err error) {
+	file, err := tablefile.CreateOutput(path, output)
 	if err != nil {
 		return nil, err
 	}
 	defer file.Discard()
-	if content.IsTable() {
-		notes, err = writeAsTable(file, content.Format, rows, s, rawCSV)
+	if output.IsTable() {
+		notes, err = writeAsTable(file, output.Format, rows, schema, rawCSV)
 	} else {
 		err = writeLines(file, rows)
 	}
@@ -168,13 +173,13 @@ func writeRows(path string, content records.Output, rows []json.RawMessage, s *r
 	return notes, file.Commit()
 }
 
-func writeAsTable(file *tablefile.Output, f records.Format, rows []json.RawMessage, s *records.Schema, rawCSV bool) (notes []string, err error) {
+func writeAsTable(file *tablefile.Output, format records.Format, rows []json.RawMessage, schema *records.Schema, rawCSV bool) (notes []string, err error) {
 	table, err := records.NewTable()
 	if err != nil {
 		return nil, err
 	}
 	defer table.Close()
-	if err := table.Declare(s, f); err != nil {
+	if err := table.Declare(schema, format); err != nil {
 		return nil, err
 	}
 	if err := writeLines(table, rows); err != nil {

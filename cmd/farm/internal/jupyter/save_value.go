@@ -16,7 +16,7 @@ import (
 // export returns a variable for a file. The kernel writes the JSON from the stored value, unless
 // that needs methods which only a cell can call.
 func (r *run) export(s *scope, name string, opt valuejson.ExportOptions) (valuejson.Exported, error) {
-	if err := r.fetch(s, name); err != nil {
+	if err := r.fetchValues(s, name); err != nil {
 		return valuejson.Exported{}, err
 	}
 	exported, err := s.export(name, opt)
@@ -25,14 +25,17 @@ func (r *run) export(s *scope, name string, opt valuejson.ExportOptions) (valuej
 	}
 	// A cell with only the name of the variable returns its JSON.
 	info, err := r.runTask(s.namespace, name, ignoreEvent)
+	if err != nil {
+		return exported, err
+	}
+	// Missing says why the task has no JSON. The JSON of the kernel then stays, if there is any.
 	switch {
-	case err != nil:
-	case info.Missing == "": // otherwise Missing says why the task has no JSON
+	case info.Missing == "":
 		exported.JSON, exported.Losses = info.Value, exported.CellLosses
 	case exported.JSON == nil:
-		err = fmt.Errorf("%w: %s: %s", tasks.ErrInvalid, name, info.Missing)
+		return exported, fmt.Errorf("%w: %s: %s", tasks.ErrInvalid, name, info.Missing)
 	}
-	return exported, err
+	return exported, nil
 }
 
 // export calls valuejson.Export for a variable whose whole value the scope has.
@@ -61,9 +64,9 @@ func (s *scope) export(name string, opt valuejson.ExportOptions) (valuejson.Expo
 }
 
 // hasText reports whether a type that the namespace declares or imports has the method String or
-// Error.
+// Error. path is the import path of the type's package.
 func (s *scope) hasText(path, name string) bool {
-	packages := []*types.Package{s.pkg}
+	packages := []*types.Package{s.pkg} // grows by the imports of each visited package
 	for i := 0; i < len(packages); i++ {
 		if found, ok := packages[i].Scope().Lookup(name).(*types.TypeName); ok && packages[i].Path() == path {
 			methods := types.NewMethodSet(types.NewPointer(found.Type()))

@@ -18,11 +18,12 @@ import (
 // variablePrefix begins the key of the item of a variable.
 const variablePrefix = "v/"
 
-// scope has the Go types of a namespace.
+// scope has the items of a namespace and their Go types, which the kernel gets by type-checking the
+// declarations. No code runs for that.
 type scope struct {
 	namespace    string
-	stored       *tasks.Namespace // the handle from which fetch reads
-	items        namespace.Items  // before the cell of scopeAfter
+	stored       *tasks.Namespace // the handle from which fetchValues reads
+	items        namespace.Items  // as stored, also in a scope of scopeAfter
 	pkg          *types.Package
 	imports      map[string]string // the path for each local name
 	declarations map[string]string // the source for each name
@@ -31,8 +32,8 @@ type scope struct {
 // items returns the stored items of a namespace. A namespace that does not exist has none.
 func (r *run) items(name string) (namespace.Items, error) { return r.itemsIn(r.conn.Namespace(name)) }
 
-func (r *run) itemsIn(n *tasks.Namespace) (namespace.Items, error) {
-	items, err := n.Items(r.work)
+func (r *run) itemsIn(ns *tasks.Namespace) (namespace.Items, error) {
+	items, err := ns.Items(r.workCtx)
 	if errors.Is(err, tasks.ErrNotFound) {
 		return nil, nil
 	}
@@ -46,8 +47,9 @@ func (r *run) scopeAfter(name, cell string) (*scope, error) {
 	return r.scopeIn(r.conn.Namespace(name), cell)
 }
 
-func (r *run) scopeIn(n *tasks.Namespace, cell string) (*scope, error) {
-	items, err := r.itemsIn(n)
+// scopeIn is scopeAfter for the handle of a namespace.
+func (r *run) scopeIn(ns *tasks.Namespace, cell string) (*scope, error) {
+	items, err := r.itemsIn(ns)
 	if err != nil {
 		return nil, err
 	}
@@ -55,7 +57,7 @@ func (r *run) scopeIn(n *tasks.Namespace, cell string) (*scope, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &scope{namespace: n.Name(), stored: n, items: items, imports: unit.Env.Imports, declarations: map[string]string{}}
+	s := &scope{namespace: ns.Name(), stored: ns, items: items, imports: unit.Env.Imports, declarations: map[string]string{}}
 	for _, d := range unit.Env.Decls {
 		s.declarations[d.Key] = d.Source
 	}
@@ -63,16 +65,16 @@ func (r *run) scopeIn(n *tasks.Namespace, cell string) (*scope, error) {
 	return s, err
 }
 
-// fetch gives a scope the whole values of some variables. Without it, a scope has only the
+// fetchValues gives a scope the whole values of some variables. Without it, a scope has only the
 // beginning of large ones.
-func (r *run) fetch(s *scope, variables ...string) (err error) {
+func (r *run) fetchValues(s *scope, variables ...string) (err error) {
 	for _, name := range variables {
 		// Of variables that share memory, one, the owner, stores the data of all.
 		if owner := namespace.Owner(s.items[variablePrefix+name]); owner != "" {
 			variables = append(variables, owner)
 		}
 	}
-	s.items, err = s.stored.ItemsWith(r.work, variables...)
+	s.items, err = s.stored.ItemsWith(r.workCtx, variables...)
 	return err
 }
 
@@ -93,8 +95,8 @@ func checkName(arg string) error {
 	return nil
 }
 
-// element returns the type of the elements of a variable, which must be a list.
-func (s *scope) element(name string) (types.Type, error) {
+// elementType returns the type of the elements of a variable, which must be a list.
+func (s *scope) elementType(name string) (types.Type, error) {
 	if err := checkName(name); err != nil {
 		return nil, err
 	}

@@ -26,11 +26,11 @@ func (r *run) prepareTargets(s step, targets []string, choice string, from *scop
 	}
 	where := fmt.Sprintf("a cell that begins with %q", "%%px "+choice)
 	declarations := make([]string, len(targets))
-	err := r.forEach(targets, func(i int) error {
+	err := r.forEachTarget(targets, func(i int) error {
 		to, missing, err := r.missingTypes(from, targets[i], element, where)
 		declarations[i] = missing
 		if err == nil && missing == "" {
-			// A trial that the part fits the target's types.
+			// The target has types with these names, so check that they can hold the part.
 			_, err = to.join("[]"+element, parts[i:i+1])
 		}
 		return err
@@ -41,7 +41,7 @@ func (r *run) prepareTargets(s step, targets []string, choice string, from *scop
 	if err := r.recordChange(s, targets, choice, ""); err != nil {
 		return err
 	}
-	return r.forEach(targets, func(i int) error { return r.declareTypes(targets[i], declarations[i]) })
+	return r.forEachTarget(targets, func(i int) error { return r.declareTypes(targets[i], declarations[i]) })
 }
 
 // missingTypes returns the scope of a target, and a cell that declares there everything that typ
@@ -51,7 +51,7 @@ func (r *run) missingTypes(from *scope, target, typ, place string) (to *scope, c
 	if to, err = r.scope(target); err != nil {
 		return nil, "", err
 	}
-	use := "var _ " + typ
+	use := "var _ " + typ // compiles only if the target then has all that the type needs
 	cell = from.declarationsFor(use, to)
 	_, err = namespace.Imports{}.Compile(to.items, "", cell+use)
 	if _, ok := errors.AsType[*namespace.CompileError](err); ok {
@@ -74,6 +74,7 @@ func (s *scope) declarationsFor(declaration string, to *scope) string {
 	var imports, others strings.Builder
 	seen := map[string]bool{}
 	keys := slices.Sorted(maps.Keys(s.declarations))
+	// Each copied declaration adds the names that it uses to the pending names.
 	for pending := usedNames(declaration); len(pending) > 0; pending = pending[1:] {
 		name := pending[0]
 		if seen[name] || !to.isFree(name) {

@@ -20,21 +20,24 @@ const (
 	maxTargets = 1000
 	// defaultTargets is their number until the user chooses.
 	defaultTargets = "4"
-	// engineMark stands between the notebook's namespace and a number in the name of a numbered
+	// engineInfix stands between the notebook's namespace and a number in the name of a numbered
 	// namespace. ipyparallel calls such a namespace an engine.
-	engineMark = ".px"
+	engineInfix = ".px"
 )
+
+// This file turns the argument TARGETS of a magic into namespaces, and keeps the memos about
+// targets: the last choice, and the namespaces that have the parts of each scattered list.
 
 // isEngineOf reports whether name is one of the numbered namespaces of a notebook's namespace.
 func isEngineOf(notebook, name string) bool {
-	number, ok := strings.CutPrefix(name, notebook+engineMark)
+	number, ok := strings.CutPrefix(name, notebook+engineInfix)
 	_, err := strconv.ParseUint(number, 10, 16)
 	return ok && err == nil
 }
 
 // enginesOf returns the numbered namespaces of a notebook's namespace that exist.
 func enginesOf(ctx context.Context, conn *tasks.Client, notebook string) ([]string, error) {
-	found, err := conn.Namespaces(ctx, notebook+engineMark+"*")
+	found, err := conn.Namespaces(ctx, notebook+engineInfix+"*")
 	var engines []string
 	for _, ns := range found {
 		if isEngineOf(notebook, ns.Name) {
@@ -49,11 +52,11 @@ func enginesOf(ctx context.Context, conn *tasks.Client, notebook string) ([]stri
 func (n *notebook) findTargets(ctx context.Context, conn *tasks.Client, args []string) (targets []string, choice string, err error) {
 	choice = strings.Join(args, "")
 	if choice == "" {
-		memo, err := readMemos(ctx, conn.Namespace(n.name+memosMark))
+		stored, err := readMemos(ctx, conn.Namespace(n.currentNamespace+memosSuffix))
 		if err != nil {
 			return nil, "", err
 		}
-		choice = cmp.Or(memo.Targets, defaultTargets)
+		choice = cmp.Or(stored.Targets, defaultTargets)
 	}
 	selection, err := n.selectionOf(choice)
 	if err != nil {
@@ -73,38 +76,39 @@ func (n *notebook) findTargets(ctx context.Context, conn *tasks.Client, args []s
 // selectionOf returns the selection for a choice, which can also be a number of namespaces.
 func (n *notebook) selectionOf(choice string) (string, error) {
 	count, err := strconv.Atoi(choice)
-	switch isNumber := err == nil; {
-	case !isNumber:
+	if err != nil { // the choice is no number
 		return choice, nil
-	case count < 1 || count > maxTargets:
+	}
+	if count < 1 || count > maxTargets {
 		return "", usage.Errorf("the number of namespaces must be 1 to %d", maxTargets)
 	}
-	return fmt.Sprintf("%s%s{0..%d}", n.name, engineMark, count-1), nil
+	return fmt.Sprintf("%s%s{0..%d}", n.currentNamespace, engineInfix, count-1), nil
 }
 
 // recordChange records that %%px, %scatter or %push is about to change the targets of a choice.
 // Only %%px has the ID of a step.
 func (r *run) recordChange(s step, targets []string, choice, stepID string) error {
-	info, err := r.show(r.work)
+	info, err := r.namespaceInfo(r.workCtx)
 	if err != nil {
 		return err
 	}
-	return r.changeMemos(r.work, func(n *memos) {
-		n.keepVersionsOf(info)
-		n.Targets, n.Remote, n.RemoteAt = choice, s.magic.name, info.Version
-		n.RemoteStep = ""
+	return r.changeMemos(r.workCtx, func(memos *memos) {
+		memos.keepVersionsOf(info)
+		memos.Targets, memos.Remote, memos.RemoteAt = choice, s.magic.name, info.Version
+		memos.RemoteStep = ""
 		if stepID != "" {
-			n.RemoteStep = stepID + " " + choice
+			memos.RemoteStep = stepID + " " + choice
 		}
 		for _, target := range targets {
-			if !isEngineOf(r.name, target) && !slices.Contains(n.Named, target) {
-				n.Named = append(n.Named, target)
+			if !isEngineOf(r.currentNamespace, target) && !slices.Contains(memos.Named, target) {
+				memos.Named = append(memos.Named, target)
 			}
 		}
 		if s.magic.name == "%scatter" {
-			n.Scattered[s.args[0]] = "" // marks the %scatter as unfinished
+			memos.Scattered[s.args[0]] = "" // marks the %scatter as unfinished
 		} else {
-			maps.DeleteFunc(n.Scattered, func(_, to string) bool { return to != choice })
+			// The magic can create parts in other targets, so %gather must search for those lists.
+			maps.DeleteFunc(memos.Scattered, func(_, to string) bool { return to != choice })
 		}
 	})
 }
@@ -121,11 +125,11 @@ func (r *run) refuseVariableAsTarget(s step, from *scope) error {
 		return nil
 	}
 	// An existing namespace with that name is a valid target.
-	if _, err := r.conn.Namespace(target).Show(r.work); !errors.Is(err, tasks.ErrNotFound) {
+	if _, err := r.conn.Namespace(target).Show(r.workCtx); !errors.Is(err, tasks.ErrNotFound) {
 		return err
 	}
-	n, err := r.memos(r.work)
-	if err != nil || n.Targets == s.args[1] { // the user has chosen these namespaces before
+	memos, err := r.memos(r.workCtx)
+	if err != nil || memos.Targets == s.args[1] { // the user has chosen these namespaces before
 		return err
 	}
 	const text = `%s takes one variable, and then namespaces, but %s is a variable. For two variables, use "%[1]s %[3]s" and "%[1]s %[2]s". ` +
@@ -135,7 +139,7 @@ func (r *run) refuseVariableAsTarget(s step, from *scope) error {
 
 // recordChoice makes a choice apply to later magics.
 func (r *run) recordChoice(choice string) error {
-	return r.changeMemos(r.work, func(n *memos) { n.Targets = choice })
+	return r.changeMemos(r.workCtx, func(memos *memos) { memos.Targets = choice })
 }
 
 // othersWithVariable returns the candidates that have a variable and are not among the targets.
@@ -145,7 +149,7 @@ func (r *run) othersWithVariable(targets, candidates []string, name string) ([]s
 		if slices.Contains(targets, candidate) {
 			continue
 		}
-		info, err := r.conn.Namespace(candidate).Show(r.work)
+		info, err := r.conn.Namespace(candidate).Show(r.workCtx)
 		if errors.Is(err, tasks.ErrNotFound) {
 			continue
 		} else if err != nil {
@@ -162,10 +166,10 @@ func (r *run) othersWithVariable(targets, candidates []string, name string) ([]s
 // function needs becomes empty instead. id is the magic's --id, or "". isRepeated means that the
 // magic has run before.
 func (r *run) removeOldParts(targets []string, name, id string, isRepeated bool) error {
-	if !isEngineOf(r.name, targets[0]) {
+	if !isEngineOf(r.currentNamespace, targets[0]) {
 		return nil
 	}
-	engines, err := enginesOf(r.work, r.conn, r.name)
+	engines, err := enginesOf(r.workCtx, r.conn, r.currentNamespace)
 	if err != nil {
 		return err
 	}
@@ -176,10 +180,11 @@ func (r *run) removeOldParts(targets []string, name, id string, isRepeated bool)
 	if err != nil {
 		return err
 	}
-	return r.forEach(others, func(i int) error {
-		in := r.conn.Namespace(others[i])
-		err := in.Delete(r.wait, name)
-		if err != nil && in.SetJSON(r.wait, name, []byte("[]")) == nil {
+	return r.forEachTarget(others, func(i int) error {
+		ns := r.conn.Namespace(others[i])
+		err := ns.Delete(r.waitCtx, name)
+		// Delete fails if a function uses the list.
+		if err != nil && ns.SetJSON(r.waitCtx, name, []byte("[]")) == nil {
 			return nil
 		}
 		return err
@@ -189,21 +194,23 @@ func (r *run) removeOldParts(targets []string, name, id string, isRepeated bool)
 // findParts returns the namespaces that have the parts of a list, for a %gather without TARGETS. It
 // returns an error if the parts could be in others too.
 func (r *run) findParts(name string) ([]string, error) {
-	n, err := r.memos(r.work)
+	memos, err := r.memos(r.workCtx)
 	if err != nil {
 		return nil, err
 	}
-	to, scattered := n.Scattered[name]
-	if scattered && to == "" {
+	scatteredTo, scattered := memos.Scattered[name]
+	if scattered && scatteredTo == "" {
 		return nil, fmt.Errorf("the last %%scatter of %s has not finished; repeat it, or give %%gather its TARGETS", name)
 	}
-	targets, choice, err := r.findTargets(r.work, r.conn, []string{to})
+	targets, choice, err := r.findTargets(r.workCtx, r.conn, []string{scatteredTo})
 	if err != nil || scattered {
 		return targets, err
 	}
-	candidates := n.Named
-	if isEngineOf(r.name, targets[0]) {
-		if candidates, err = enginesOf(r.work, r.conn, r.name); err != nil {
+	// No %scatter tells where the parts are, so the targets are those of the last choice. Check
+	// that no other namespace of the same kind has the list.
+	candidates := memos.Named
+	if isEngineOf(r.currentNamespace, targets[0]) {
+		if candidates, err = enginesOf(r.workCtx, r.conn, r.currentNamespace); err != nil {
 			return nil, err
 		}
 	}

@@ -31,8 +31,8 @@ import (
 )
 
 const (
-	// maxEntries is the number of notebooks in the index. It forgets the one that was not used for
-	// the longest time.
+	// maxEntries is the greatest number of notebooks in the index, which forgets the least recently
+	// used notebook first.
 	maxEntries = 10_000
 	// maxIndexBytes is the greatest size of the index. Entries with the longest paths fit into it.
 	maxIndexBytes = 256 << 20
@@ -70,13 +70,13 @@ type index struct {
 	Entries []*entry `json:"entries"`
 }
 
-func (x *index) named(name string) *entry {
-	return x.last(func(e *entry) bool { return e.Name == name })
+func (idx *index) named(name string) *entry {
+	return idx.last(func(e *entry) bool { return e.Name == name })
 }
 
 // last returns the most recently used entry that meets a condition, or nil.
-func (x *index) last(condition func(*entry) bool) *entry {
-	for _, e := range slices.Backward(x.Entries) {
+func (idx *index) last(condition func(*entry) bool) *entry {
+	for _, e := range slices.Backward(idx.Entries) {
 		if condition(e) {
 			return e
 		}
@@ -85,46 +85,46 @@ func (x *index) last(condition func(*entry) bool) *entry {
 }
 
 // put makes e the most recently used entry.
-func (x *index) put(e *entry) {
-	x.Entries = append(slices.DeleteFunc(x.Entries, func(old *entry) bool { return old.Name == e.Name }), e)
-	x.Entries = x.Entries[max(len(x.Entries)-maxEntries, 0):]
+func (idx *index) put(e *entry) {
+	idx.Entries = append(slices.DeleteFunc(idx.Entries, func(old *entry) bool { return old.Name == e.Name }), e)
+	idx.Entries = idx.Entries[max(len(idx.Entries)-maxEntries, 0):]
 }
 
-// change reads, changes and stores the index. Other kernels wait meanwhile.
-func (c *Catalog) change(do func(*index)) error {
+// updateIndex reads, changes and stores the index. Other kernels wait meanwhile.
+func (c *Catalog) updateIndex(do func(*index)) error {
 	lock, err := c.lock("index", disk.WaitLock, disk.ExclusiveLock)
 	if err != nil {
 		return err
 	}
 	defer lock.Release()
 	path := filepath.Join(c.dir, "index-"+url.PathEscape(c.user)+".json")
-	x, err := readIndex(path)
+	idx, err := readIndex(path)
 	if err != nil {
 		return err
 	}
-	do(x)
+	do(idx)
 	f, err := atomicfile.Create(path, 0o600)
 	if err != nil {
 		return err
 	}
 	defer f.Discard()
-	if err := json.NewEncoder(f).Encode(x); err != nil {
+	if err := json.NewEncoder(f).Encode(idx); err != nil {
 		return err
 	}
 	return f.Commit()
 }
 
 func readIndex(path string) (*index, error) {
-	x := &index{}
+	idx := &index{}
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return x, nil
+		return idx, nil
 	} else if err != nil {
 		return nil, err
 	}
 	defer f.Close()
-	if json.NewDecoder(io.LimitReader(f, maxIndexBytes)).Decode(x) != nil || slices.Contains(x.Entries, nil) {
+	if json.NewDecoder(io.LimitReader(f, maxIndexBytes)).Decode(idx) != nil || slices.Contains(idx.Entries, nil) {
 		return nil, fmt.Errorf("%s is damaged; remove it", path)
 	}
-	return x, nil
+	return idx, nil
 }

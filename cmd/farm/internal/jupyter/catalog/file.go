@@ -12,6 +12,9 @@ import (
 	"strings"
 )
 
+// This file collects the evidence about a notebook's file, its identity and its cells, and compares
+// the evidence of two files.
+
 const (
 	// maxFileBytes is the size of the largest notebook whose cells count as evidence.
 	maxFileBytes = 256 << 20
@@ -19,9 +22,9 @@ const (
 	maxCells = 32
 	// minIDBytes is the length of a random ID of a cell. Some tools number the cells instead.
 	minIDBytes = 8
-	// maxSearched is the number of files and folders among which search looks for a notebook.
+	// maxSearched is the number of files and folders among which findRenamed looks for a notebook.
 	maxSearched = 20_000
-	// searchedParents is the number of folders that search goes up.
+	// searchedParents is the number of folders that findRenamed goes up.
 	searchedParents = 2
 )
 
@@ -60,23 +63,25 @@ func (f *file) isSameAs(old *file) bool {
 	if !f.exists() || f.identity != old.identity {
 		return false
 	}
-	return f.Born != 0 || f.resembles(old) || f.Path == old.Path && f.isBlank() == (len(old.Sources) == 0)
+	hasBirthTime := f.Born != 0
+	wasBlank := len(old.Sources) == 0
+	return hasBirthTime || f.resembles(old) || (f.Path == old.Path && f.isBlank() == wasBlank)
 }
 
 // resembles reports whether two files can be versions of one notebook: they share the ID of a cell,
 // or more than half of the old texts. The texts count because some tools give all cells new IDs.
 func (f *file) resembles(old *file) bool {
-	return shared(f.IDs, old.IDs) > 0 || 2*shared(f.Sources, old.Sources) > len(old.Sources)
+	return countShared(f.IDs, old.IDs) > 0 || 2*countShared(f.Sources, old.Sources) > len(old.Sources)
 }
 
-// isKinOf reports whether two files come from one notebook. It is stricter than resembles, and
-// wants both a shared ID and a shared text: unrelated notebooks can have equal texts, and generated
-// notebooks can have equal IDs.
-func (f *file) isKinOf(old *file) bool {
-	return shared(f.IDs, old.IDs) > 0 && (shared(f.Sources, old.Sources) > 0 || len(old.Sources) == 0)
+// hasSameOriginAs reports whether two files come from one notebook. It is stricter than resembles,
+// and wants both a shared ID and a shared text: unrelated notebooks can have equal texts, and
+// generated notebooks can have equal IDs.
+func (f *file) hasSameOriginAs(old *file) bool {
+	return countShared(f.IDs, old.IDs) > 0 && (countShared(f.Sources, old.Sources) > 0 || len(old.Sources) == 0)
 }
 
-func shared(a, b []string) (n int) {
+func countShared(a, b []string) (n int) {
 	for _, hash := range b {
 		if slices.Contains(a, hash) {
 			n++
@@ -138,12 +143,12 @@ func shortHash(text string) string {
 	return hex.EncodeToString(hash[:5])
 }
 
-// hasTwin reports whether the folder of f has another notebook with the same bytes that is not
-// newer.
-func (f *file) hasTwin() bool {
+// hasOlderDuplicate reports whether the folder of f has another notebook with the same bytes that
+// is not newer.
+func (f *file) hasOlderDuplicate() bool {
 	dir := filepath.Dir(f.Path)
-	for _, name := range list(dir, maxSearched) {
-		other := &file{Path: filepath.Join(dir, name.Name())}
+	for _, dirEntry := range readDirUpTo(dir, maxSearched) {
+		other := &file{Path: filepath.Join(dir, dirEntry.Name())}
 		if other.Path == f.Path || filepath.Ext(other.Path) != filepath.Ext(f.Path) {
 			continue
 		}
@@ -155,8 +160,8 @@ func (f *file) hasTwin() bool {
 	return false
 }
 
-// list returns up to limit entries of a folder, and none if it cannot be read.
-func list(dir string, limit int) []os.DirEntry {
+// readDirUpTo returns up to limit entries of a folder, and none if it cannot be read.
+func readDirUpTo(dir string, limit int) []os.DirEntry {
 	f, err := os.Open(dir)
 	if err != nil {
 		return nil
@@ -166,11 +171,11 @@ func list(dir string, limit int) []os.DirEntry {
 	return entries
 }
 
-// search returns the file old under its present name, or nil if it finds none. near is another path
-// close to which the file may be. The search begins in the folders of old.Path and near, and in
-// their parents, and then goes breadth-first into the subfolders. It skips hidden folders, such as
-// the trash.
-func search(old *file, near string) *file {
+// findRenamed returns the file old under its present name, or nil if it finds none. near is another
+// path close to which the file may be. The search begins in the folders of old.Path and near, and
+// in their parents, and then goes breadth-first into the subfolders. It skips hidden folders, such
+// as the trash.
+func findRenamed(old *file, near string) *file {
 	if !old.exists() {
 		return nil
 	}
@@ -181,18 +186,19 @@ func search(old *file, near string) *file {
 		queue = append(queue, filepath.Dir(queue[i]))
 	}
 	visited := map[string]bool{}
-	for left := maxSearched; len(queue) > 0 && left > 0; queue = queue[1:] {
+	for remaining := maxSearched; len(queue) > 0 && remaining > 0; queue = queue[1:] {
 		dir := queue[0]
 		if visited[dir] {
 			continue
 		}
 		visited[dir] = true
-		for _, name := range list(dir, left) {
-			left--
-			path := filepath.Join(dir, name.Name())
+		for _, dirEntry := range readDirUpTo(dir, remaining) {
+			remaining--
+			path := filepath.Join(dir, dirEntry.Name())
 			switch {
-			case strings.HasPrefix(name.Name(), "."):
-			case name.IsDir():
+			case strings.HasPrefix(dirEntry.Name(), "."):
+				continue
+			case dirEntry.IsDir():
 				queue = append(queue, path)
 			case filepath.Ext(path) == filepath.Ext(old.Path) && stampOf(path).identity == old.identity:
 				if f := readFile(path); f.isSameAs(old) {
@@ -210,5 +216,5 @@ func stampOf(path string) stamp {
 	if err != nil || !st.Mode().IsRegular() {
 		return stamp{}
 	}
-	return stamp{identityOf(path, st), st.Size(), st.ModTime().UnixNano()}
+	return stamp{identity: identityOf(path, st), Size: st.Size(), Modified: st.ModTime().UnixNano()}
 }

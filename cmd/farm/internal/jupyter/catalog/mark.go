@@ -10,7 +10,8 @@ import (
 	"farm/internal/base/disk"
 )
 
-// Mark is a lock on a file. It ends with its process, so a killed kernel leaves none behind.
+// Mark is a lock on a file, by which a kernel shows other kernels that it uses a subject, such as a
+// namespace or a notebook. It ends with its process, so a killed kernel leaves none behind.
 type Mark struct {
 	file *os.File
 }
@@ -41,16 +42,18 @@ func (c *Catalog) lock(subject string, take func(*os.File, disk.LockMode) error,
 	return &Mark{f}, nil
 }
 
-// isMarked reports whether a process has a shared lock for a subject.
+// isMarked reports whether a process has a shared lock for a subject. It probes with an exclusive
+// lock, which then fails. After an error it reports true.
 func (c *Catalog) isMarked(subject string) bool {
 	if _, err := os.Stat(c.lockPath(subject)); err != nil {
 		return false
 	}
-	turn, err := c.lock("probe", disk.WaitLock, disk.ExclusiveLock) // two probes at once would take each other for marks
+	// Only one process probes at a time, because two probes would mistake each other for marks.
+	probeLock, err := c.lock("probe", disk.WaitLock, disk.ExclusiveLock)
 	if err != nil {
 		return true
 	}
-	defer turn.Release()
+	defer probeLock.Release()
 	probe, err := c.lock(subject, disk.TryLock, disk.ExclusiveLock)
 	if err != nil {
 		return true

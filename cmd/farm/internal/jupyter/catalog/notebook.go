@@ -13,10 +13,10 @@ type Notebook struct {
 	kernel  string
 	naming  Naming
 
-	mu    sync.Mutex
-	entry entry
-	open  *Mark
-	seen  stamp // of the entry's path, at the last look
+	mu        sync.Mutex
+	entry     entry
+	openMark  *Mark
+	lastStamp stamp // of the entry's path, at the last Follow
 }
 
 // Naming has the names for a notebook that the index does not know.
@@ -38,47 +38,48 @@ func (n Naming) random() string {
 // restart. Jupyter gives a restarted kernel the path that the notebook had at first.
 func (c *Catalog) Open(path, kernel string, naming Naming) (*Notebook, error) {
 	n := &Notebook{catalog: c, kernel: kernel, naming: naming}
-	var unmarked error
-	err := c.change(func(x *index) {
-		e := x.last(func(e *entry) bool { return e.Kernel == kernel })
+	var markErr error
+	err := c.updateIndex(func(idx *index) {
+		// A restarted kernel finds its entry by its ID, because its path can be outdated.
+		e := idx.last(func(e *entry) bool { return e.Kernel == kernel })
 		if e == nil {
-			e = c.enter(x, readFile(path), naming)
+			e = c.findOrCreate(idx, readFile(path), naming)
 		}
 		e.Kernel = kernel
-		x.put(e)
+		idx.put(e)
 		n.entry = *e
-		n.open, unmarked = c.markOpen(e)
+		n.openMark, markErr = c.markOpen(e)
 	})
-	if unmarked != nil {
-		return nil, unmarked
-	}
-	if err != nil && n.open != nil {
-		n.open.Release()
+	if markErr != nil {
+		return nil, markErr
 	}
 	if err != nil {
+		if n.openMark != nil {
+			n.openMark.Release()
+		}
 		return nil, err
 	}
 	return n, nil
 }
 
-// enter returns the entry for f, which is a new one if the index does not know the notebook.
-func (c *Catalog) enter(x *index, f *file, naming Naming) *entry {
-	if e := c.recognize(x, f); e != nil {
-		e.see(f)
+// findOrCreate returns the entry for f, which is a new one if the index does not know the notebook.
+func (c *Catalog) findOrCreate(idx *index, f *file, naming Naming) *entry {
+	if e := c.recognize(idx, f); e != nil {
+		e.setFile(f)
 		return e
 	}
-	e := &entry{Name: naming.ByPath, File: *f, Copied: len(f.Sources) > 0 && f.hasTwin()}
-	if x.named(e.Name) != nil {
+	e := &entry{Name: naming.ByPath, File: *f, Copied: len(f.Sources) > 0 && f.hasOlderDuplicate()}
+	if idx.named(e.Name) != nil {
 		e.Name = naming.random()
-	} else if f.isBlank() {
+	} else if f.isBlank() { // the namespace can belong to a deleted notebook that the index lacks
 		e.Memos.BlankAt = time.Unix(0, f.Modified)
 	}
 	return e
 }
 
-// see records the present state of the notebook's file. It keeps the old cells if the file is being
-// saved.
-func (e *entry) see(f *file) {
+// setFile records the present state of the notebook's file. It keeps the old cells if the file is
+// being saved.
+func (e *entry) setFile(f *file) {
 	old := e.File
 	e.File = *f
 	if !f.parsed {
@@ -115,15 +116,15 @@ func (n *Notebook) Follow() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	now := stampOf(n.entry.File.Path)
-	if now == n.seen {
+	if now == n.lastStamp {
 		return nil
 	}
-	n.seen = now
-	return n.update(func(x *index, e *entry) {
-		if f := x.locate(e); f != nil {
-			e.see(f)
-			n.seen = f.stamp
-			x.put(e)
+	n.lastStamp = now
+	return n.update(func(idx *index, e *entry) {
+		if f := idx.locate(e); f != nil {
+			e.setFile(f)
+			n.lastStamp = f.stamp
+			idx.put(e)
 		}
 	})
 }
@@ -137,12 +138,12 @@ func (n *Notebook) Rename() error {
 	if err != nil {
 		return err
 	}
-	n.open.Release()
-	n.open = open
-	return n.update(func(x *index, e *entry) {
+	n.openMark.Release()
+	n.openMark = open
+	return n.update(func(idx *index, e *entry) {
 		old := e.Name
 		e.Name = name
-		x.put(&entry{Name: old})
+		idx.put(&entry{Name: old}) // keeps the old name taken
 	})
 }
 
@@ -152,7 +153,7 @@ func (n *Notebook) Close(restart bool) error {
 	err := n.Follow()
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	defer n.open.Release()
+	defer n.openMark.Release()
 	if err != nil || restart {
 		return err
 	}
@@ -165,13 +166,13 @@ func (n *Notebook) Close(restart bool) error {
 
 // update changes the stored entry, which another kernel of the notebook may have changed too.
 func (n *Notebook) update(do func(*index, *entry)) error {
-	return n.catalog.change(func(x *index) {
-		e := x.named(n.entry.Name)
+	return n.catalog.updateIndex(func(idx *index) {
+		e := idx.named(n.entry.Name)
 		if e == nil { // the user has removed the index
 			e = new(n.entry)
-			x.put(e)
+			idx.put(e)
 		}
-		do(x, e)
+		do(idx, e)
 		n.entry = *e
 	})
 }

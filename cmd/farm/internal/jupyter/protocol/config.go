@@ -69,6 +69,7 @@ func (c Config) Address(port int) (network, address string) {
 	return "tcp", net.JoinHostPort(c.IP, strconv.Itoa(port))
 }
 
+// listen opens a port. It first removes a Unix socket that is in the way.
 func (c Config) listen(port int) (net.Listener, error) {
 	network, address := c.Address(port)
 	if st, err := os.Lstat(address); network == "unix" && err == nil && st.Mode()&os.ModeSocket != 0 {

@@ -19,6 +19,10 @@ const Version = "5.5"
 // delimiter is the frame between the routing frames of a message and its signature.
 const delimiter = "<IDS|MSG>"
 
+// signedFrames is the number of frames after the signature: the header, the parent header, the
+// metadata and the content.
+const signedFrames = 4
+
 // rememberedSignatures is the least number of recent messages whose repetition a Codec refuses.
 const rememberedSignatures = 1 << 16
 
@@ -48,8 +52,8 @@ type Codec struct {
 	key     []byte
 	session string
 
-	mu           sync.Mutex
-	seen, before map[string]bool // signatures of the newest messages, and of the ones before those
+	mu                sync.Mutex
+	seen, seenEarlier map[string]bool // signatures of the newest messages, and of the ones before those
 }
 
 // NewCodec returns a Codec for the key of a connection file.
@@ -67,7 +71,8 @@ func (c *Codec) sign(parts [][]byte) []byte {
 
 // Encode returns the frames of a new message. parent is the header of its request, or nil.
 func (c *Codec) Encode(route [][]byte, kind string, parent json.RawMessage, content Object) ([][]byte, error) {
-	head, err1 := json.Marshal(header{rand.Text(), kind, c.session, "farm", time.Now().UTC().Format("2006-01-02T15:04:05.000000Z"), Version})
+	now := time.Now().UTC().Format("2006-01-02T15:04:05.000000Z")
+	head, err1 := json.Marshal(header{ID: rand.Text(), Type: kind, Session: c.session, Username: "farm", Date: now, Version: Version})
 	body, err2 := json.Marshal(content)
 	if err := errors.Join(err1, err2); err != nil {
 		return nil, fmt.Errorf("encode %s: %w", kind, err)
@@ -79,19 +84,20 @@ func (c *Codec) Encode(route [][]byte, kind string, parent json.RawMessage, cont
 	if content == nil {
 		body = empty
 	}
-	parts := [][]byte{head, parent, empty, body}
+	parts := [][]byte{head, parent, empty, body} // the metadata is empty
 	return slices.Concat(route, [][]byte{[]byte(delimiter), c.sign(parts)}, parts), nil
 }
 
 // Decode returns the message in frames. It refuses a wrong signature, and a message that it has
 // accepted before.
 func (c *Codec) Decode(frames [][]byte) (*Message, error) {
-	at := slices.IndexFunc(frames, func(f []byte) bool { return string(f) == delimiter })
-	// The delimiter is followed by the signature, header, parent header, metadata and content.
-	if at < 0 || len(frames) < at+6 {
+	delimiterAt := slices.IndexFunc(frames, func(f []byte) bool { return string(f) == delimiter })
+	rest := frames[delimiterAt+1:]
+	if delimiterAt < 0 || len(rest) < 1+signedFrames {
 		return nil, errors.New("parts of the message are missing")
 	}
-	signature, parts := frames[at+1], frames[at+2:at+6]
+	signature, parts := rest[0], rest[1:1+signedFrames]
+	head, parent, content := parts[0], parts[1], parts[3]
 	if !hmac.Equal(signature, c.sign(parts)) {
 		return nil, errors.New("the signature is wrong")
 	}
@@ -99,21 +105,21 @@ func (c *Codec) Decode(frames [][]byte) (*Message, error) {
 		return nil, errors.New("the same message has arrived before")
 	}
 	var h header
-	if err := json.Unmarshal(parts[0], &h); err != nil {
+	if err := json.Unmarshal(head, &h); err != nil {
 		return nil, fmt.Errorf("the header is malformed: %w", err)
 	}
-	return &Message{ID: h.ID, Type: h.Type, Route: frames[:at], Header: parts[0], Parent: parts[1], Content: parts[3]}, nil
+	return &Message{ID: h.ID, Type: h.Type, Route: frames[:delimiterAt], Header: head, Parent: parent, Content: content}, nil
 }
 
 // isNew remembers a signature, and reports whether it was unknown.
 func (c *Codec) isNew(signature string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.seen[signature] || c.before[signature] {
+	if c.seen[signature] || c.seenEarlier[signature] {
 		return false
 	}
 	if len(c.seen) == rememberedSignatures {
-		c.seen, c.before = map[string]bool{}, c.seen
+		c.seen, c.seenEarlier = map[string]bool{}, c.seen
 	}
 	c.seen[signature] = true
 	return true

@@ -1,5 +1,8 @@
 // Package protocol is a kernel's side of Jupyter's messaging protocol: the five ZeroMQ sockets, and
 // signed messages. It knows nothing about farms.
+//
+// Requests arrive on the sockets shell and control. The socket iopub publishes their output to all
+// subscribers, heartbeat echoes each message, and stdin is unused.
 package protocol
 
 import (
@@ -41,11 +44,12 @@ func Listen(c Config, log func(format string, args ...any)) (*Server, error) {
 	return listen(c, log, stallTimeout)
 }
 
-func listen(c Config, log func(string, ...any), patience time.Duration) (*Server, error) {
+// listen is Listen with the timeout for a stalled peer, which tests shorten.
+func listen(c Config, log func(string, ...any), timeout time.Duration) (*Server, error) {
 	shell, control := make(chan *Request, maxQueued), make(chan *Request, maxQueued)
 	s := &Server{Shell: shell, Control: control, codec: NewCodec(c.Key), log: log, closed: make(chan struct{})}
 	s.iopub = &socket{kind: zmq4.XPub, receive: s.welcome}
-	for _, at := range []struct {
+	for _, endpoint := range []struct {
 		port   int
 		socket *socket
 	}{
@@ -55,14 +59,16 @@ func listen(c Config, log func(string, ...any), patience time.Duration) (*Server
 		{c.Stdin, &socket{kind: zmq4.Router, receive: func(*peer, [][]byte) {}}}, // cells read no input
 		{c.Heartbeat, &socket{kind: zmq4.Rep, receive: (*peer).send}},
 	} {
-		listener, err := c.listen(at.port)
+		listener, err := c.listen(endpoint.port)
 		if err != nil {
 			s.Close()
 			return nil, err
 		}
-		at.socket.listener, at.socket.log, at.socket.patience = listener, log, patience
-		s.sockets = append(s.sockets, at.socket)
-		at.socket.running.Go(at.socket.accept)
+		endpoint.socket.listener = listener
+		endpoint.socket.log = log
+		endpoint.socket.timeout = timeout
+		s.sockets = append(s.sockets, endpoint.socket)
+		endpoint.socket.running.Go(endpoint.socket.accept)
 	}
 	return s, nil
 }
@@ -77,7 +83,7 @@ func (s *Server) router(requests chan<- *Request) *socket {
 			return
 		}
 		select {
-		case requests <- &Request{m, time.Now(), s, router, p}:
+		case requests <- &Request{Message: m, Received: time.Now(), server: s, socket: router, peer: p}:
 		case <-s.closed:
 		}
 	}
@@ -125,7 +131,7 @@ func (s *Server) send(to []*peer, route [][]byte, kind string, parent json.RawMe
 // Reply answers the request.
 func (r *Request) Reply(content Object) {
 	kind := strings.TrimSuffix(r.Type, "_request") + "_reply"
-	r.server.send([]*peer{r.socket.newest(r.peer)}, r.Route, kind, r.Header, content)
+	r.server.send([]*peer{r.socket.newestPeer(r.peer)}, r.Route, kind, r.Header, content)
 }
 
 // Publish sends a message about the request to all subscribers. It waits until they have taken it,

@@ -34,7 +34,7 @@ const (
 type socket struct {
 	listener net.Listener
 	kind     zmq4.SocketType
-	patience time.Duration                  // stallTimeout, except in tests
+	timeout  time.Duration                  // stallTimeout, except in tests
 	receive  func(p *peer, frames [][]byte) // gets the messages of each peer in order
 	log      func(format string, args ...any)
 
@@ -46,8 +46,8 @@ type socket struct {
 
 // peer is one connection of a socket.
 type peer struct {
-	raw      net.Conn
-	patience time.Duration
+	raw     net.Conn
+	timeout time.Duration
 
 	// The mutex of the socket guards these fields.
 	identity   string
@@ -67,7 +67,7 @@ func (s *socket) accept() {
 			time.Sleep(acceptPause)
 			continue
 		}
-		p := &peer{raw: raw, patience: s.patience}
+		p := &peer{raw: raw, timeout: s.timeout}
 		if !s.add(p) {
 			raw.Close()
 			continue
@@ -81,11 +81,13 @@ func (s *socket) accept() {
 	}
 }
 
+// isHangUp reports whether err is the ordinary end of a connection, which needs no line in the log.
 func isHangUp(err error) bool {
 	network, ok := errors.AsType[*net.OpError](err)
-	return ok && !network.Timeout() || errors.Is(err, io.EOF) || errors.Is(err, zmq4.ErrClosedConn)
+	return (ok && !network.Timeout()) || errors.Is(err, io.EOF) || errors.Is(err, zmq4.ErrClosedConn)
 }
 
+// add registers a peer. It reports false if the socket is closed or full.
 func (s *socket) add(p *peer) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -105,7 +107,7 @@ func (s *socket) remove(p *peer) {
 
 // serve passes on the messages of a peer until its connection fails.
 func (s *socket) serve(p *peer) (err error) {
-	if p.conn, err = handshake(p.raw, s.kind, s.patience); err != nil {
+	if p.conn, err = handshake(p.raw, s.kind, s.timeout); err != nil {
 		return err
 	}
 	s.mu.Lock()
@@ -123,24 +125,26 @@ func (s *socket) serve(p *peer) (err error) {
 }
 
 // handshake opens a connection. The library panics if the peer's metadata is cut off.
-func handshake(raw net.Conn, kind zmq4.SocketType, patience time.Duration) (conn *zmq4.Conn, err error) {
+func handshake(raw net.Conn, kind zmq4.SocketType, timeout time.Duration) (conn *zmq4.Conn, err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			err = fmt.Errorf("malformed handshake: %v", r)
 		}
 	}()
-	if err := raw.SetDeadline(time.Now().Add(patience)); err != nil {
+	if err := raw.SetDeadline(time.Now().Add(timeout)); err != nil {
 		return nil, err
 	}
-	if conn, err = zmq4.Open(&limitedConn{Conn: raw, body: greetingBytes}, null.Security(), kind, nil, true, nil); err != nil {
+	const isServer = true
+	limited := &limitedConn{Conn: raw, bodyLeft: greetingBytes} // the greeting has no frame header
+	if conn, err = zmq4.Open(limited, null.Security(), kind, nil, isServer, nil); err != nil {
 		return nil, err
 	}
 	return conn, raw.SetDeadline(time.Time{})
 }
 
-// newest returns the newest connection with the identity of p, so that a client that has
+// newestPeer returns the newest connection with the identity of p, so that a client that has
 // reconnected gets its replies.
-func (s *socket) newest(p *peer) *peer {
+func (s *socket) newestPeer(p *peer) *peer {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, other := range slices.Backward(s.peers) {
@@ -184,16 +188,19 @@ func (p *peer) send(frames [][]byte) {
 
 // write is send for a caller that holds p.sending.
 func (p *peer) write(frames [][]byte) {
-	if p.raw.SetWriteDeadline(time.Now().Add(p.patience)) != nil || p.conn.SendMsg(zmq4.NewMsgFrom(frames...)) != nil {
+	if p.raw.SetWriteDeadline(time.Now().Add(p.timeout)) != nil || p.conn.SendMsg(zmq4.NewMsgFrom(frames...)) != nil {
 		p.raw.Close()
 	}
 }
 
-// The framing of ZeroMQ's transport protocol. A frame has a byte of flags, a size of one or eight
-// bytes, and a body.
+// The framing of ZeroMQ's transport protocol. After a greeting, each frame has a header and a body.
+// The header is a byte of flags, and a size of one or eight bytes.
 const (
-	greetingBytes      = 64
-	flagMore, flagLong = 1, 2
+	greetingBytes    = 64
+	shortHeaderBytes = 1 + 1
+	longHeaderBytes  = 1 + 8
+	flagMore         = 1 // further frames of the message follow
+	flagLong         = 2 // the size has eight bytes
 )
 
 var errTooLarge = fmt.Errorf("a message has more than %d bytes or %d frames", MaxMessage, maxFrames)
@@ -202,14 +209,14 @@ var errTooLarge = fmt.Errorf("a message has more than %d bytes or %d frames", Ma
 // library allocates any size that a header claims.
 type limitedConn struct {
 	net.Conn
-	header []byte // unread part of the frame's header
-	body   uint64 // unread bytes of the frame's body
-	frames int    // frames of the message so far
-	bytes  uint64 // their size
+	header       []byte // unread part of the frame's header
+	bodyLeft     uint64 // unread bytes of the frame's body
+	frames       int    // frames of the message so far
+	messageBytes uint64 // their size
 }
 
 func (c *limitedConn) Read(b []byte) (int, error) {
-	if len(c.header) == 0 && c.body == 0 {
+	if len(c.header) == 0 && c.bodyLeft == 0 {
 		if err := c.readHeader(); err != nil {
 			return 0, err
 		}
@@ -219,31 +226,32 @@ func (c *limitedConn) Read(b []byte) (int, error) {
 		c.header = c.header[n:]
 		return n, nil
 	}
-	n, err := c.Conn.Read(b[:min(uint64(len(b)), c.body)])
-	c.body -= uint64(n)
+	n, err := c.Conn.Read(b[:min(uint64(len(b)), c.bodyLeft)])
+	c.bodyLeft -= uint64(n)
 	return n, err
 }
 
 func (c *limitedConn) readHeader() error {
-	header := make([]byte, 2, 9)
+	header := make([]byte, shortHeaderBytes, longHeaderBytes)
 	if _, err := io.ReadFull(c.Conn, header); err != nil {
 		return err
 	}
 	size := uint64(header[1])
 	if header[0]&flagLong != 0 {
-		header = header[:9]
-		if _, err := io.ReadFull(c.Conn, header[2:]); err != nil {
+		header = header[:longHeaderBytes]
+		if _, err := io.ReadFull(c.Conn, header[shortHeaderBytes:]); err != nil {
 			return err
 		}
 		size = binary.BigEndian.Uint64(header[1:])
 	}
-	if size > MaxMessage-c.bytes || c.frames == maxFrames {
+	if size > MaxMessage-c.messageBytes || c.frames == maxFrames {
 		return errTooLarge
 	}
-	c.header, c.body = header, size
-	c.frames, c.bytes = c.frames+1, c.bytes+size
+	c.header, c.bodyLeft = header, size
+	c.frames++
+	c.messageBytes += size
 	if header[0]&flagMore == 0 {
-		c.frames, c.bytes = 0, 0
+		c.frames, c.messageBytes = 0, 0
 	}
 	return nil
 }
