@@ -13,6 +13,10 @@ import (
 	"farm/internal/program/host"
 )
 
+// The functions of this package only pass calls on to package host, which is the runtime of a
+// program. host.Current returns the running task, and its argument names the calling function for
+// the panic if no task runs.
+
 func init() { host.CheckBuilder() }
 
 // TaskID returns the ID of the running task.
@@ -49,8 +53,9 @@ func RemoveNamespace() {
 	check("RemoveNamespace", host.Current("RemoveNamespace").RemoveNamespace())
 }
 
-// Source returns "". So a task with this Source and a Call calls a function of the same program, as
-// in a cell.
+// Source returns "". It exists for code that also runs as a cell, where Source returns the source
+// of that cell. In both cases, a task with this Source and a Call calls a function of the same
+// code.
 func Source() string { return "" }
 
 // ScheduledFor returns the time for which a schedule submitted this task. It returns the zero time

@@ -16,10 +16,10 @@ import (
 //	farm.To(seat).Reply((*Order).Reserved, seat).Send((*Seat).Reserve, farm.Namespace())
 //	farm.To(farm.Namespace()).Named("expiry").After(15 * time.Minute).Send((*Order).Expire)
 type Message struct {
-	task  Task
+	task  Task // the receiving namespace and the options
 	needs Needs
-	timer string
-	reply *host.Call
+	timer string     // the name from Named, or empty
+	reply *host.Call // from Reply, or nil
 }
 
 // To begins a message to a namespace. Only a method can send it.
@@ -50,9 +50,9 @@ func (m Message) Named(name string) Message {
 }
 
 // Reply makes the message a request. Its result or its returned error reaches a method of the
-// sender exactly once. That method takes a [Reply] and then the given arguments. A request that
-// panics is parked, and its reply follows the repair. The removal of the sender cancels the reply,
-// but not the request.
+// sender exactly once. That method takes a [Reply] and then the given arguments. If the requested
+// method panics, the request stays as a failed task, and its reply waits until somebody retries or
+// removes that task. The removal of the sender cancels the reply, but not the request.
 func (m Message) Reply(method any, args ...any) Message {
 	m.reply = &host.Call{Method: method, Arguments: args}
 	return m
@@ -95,8 +95,8 @@ func (m Message) send(function string, method any, args []any) string {
 	check(function, m.checkRequestOrTimer())
 	message := host.Outgoing{Namespace: m.task.Namespace, Call: host.Call{Method: method, Arguments: args}, Timer: m.timer, Reply: m.reply}
 	options := description{Task: m.task, Needs: m.needs}
-	options.Namespace, options.Call = "", ""
-	if !reflect.ValueOf(options).IsZero() { // only a message without options can take a loop's fast path
+	options.Namespace, options.Call = "", "" // these are the address, and no options
+	if !reflect.ValueOf(options).IsZero() {  // only a message without options can take a loop's fast path
 		message.Options = options
 	}
 	id, err := host.CurrentSender(function).Send(message)
@@ -106,14 +106,14 @@ func (m Message) send(function string, method any, args []any) string {
 
 // checkRequestOrTimer returns an error if the options do not suit a request or a named timer.
 func (m Message) checkRequestOrTimer() error {
-	switch own := Namespace(); {
+	switch sender := Namespace(); {
 	case m.timer == "" && m.reply == nil:
 		return nil
 	case m.task.ID != "", m.task.Unique != Unique{}:
 		return errors.New("a request or a named timer cannot have an ID or a unique key, because another task could take its place")
 	case m.timer != "" && m.reply != nil:
 		return errors.New("a named timer cannot have a reply")
-	case m.timer != "" && own != "" && m.task.Namespace != own: // own is empty outside a method
+	case m.timer != "" && sender != "" && m.task.Namespace != sender: // sender is empty outside a method
 		return fmt.Errorf("the timer %q belongs to its sender, so it cannot go to %s: use farm.To(farm.Namespace())", m.timer, m.task.Namespace)
 	}
 	return nil

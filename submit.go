@@ -115,10 +115,10 @@ func SubmitWithOptions(t Task, n Needs, o Options) string {
 	return submit("SubmitWithOptions", t, n, o)
 }
 
+// submit submits any task. Its first argument names the exported function, for panics.
 func submit(function string, t Task, n Needs, o Options) string {
 	d := description{Task: t, Needs: n, Options: o}
-	if t.Namespace != "" && t.Source == "" {
-		// Why the inputs do not fit the method, or empty.
+	if t.Namespace != "" && t.Source == "" { // the task may call a method of this program
 		d.Misfit = host.MisfitOfInputs(t.Call, t.Inputs)
 	}
 	id, err := host.CurrentSender(function).Submit(d)

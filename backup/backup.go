@@ -45,20 +45,23 @@ type Description struct {
 	Index      uint64    // last log entry in the backup
 	Level      int       // feature level
 	Version    string    // version of the node that sent it
-	Secured    bool      // it contains the key of the farm's authority
+	Secured    bool      // it contains the key of the farm's certificate authority
 	Encrypted  bool
 	StateBytes int64 // size before compression
 }
 
 func describe(h *fsm.BackupHeader, encrypted bool) Description {
-	return Description{h.Cluster, time.Unix(0, h.Taken), h.Index, int(h.Level), h.Version, h.Secured, encrypted, h.Bytes}
+	return Description{
+		Cluster: h.Cluster, Taken: time.Unix(0, h.Taken), Index: h.Index, Level: int(h.Level),
+		Version: h.Version, Secured: h.Secured, Encrypted: encrypted, StateBytes: h.Bytes,
+	}
 }
 
 // Save writes a backup of a running farm to w. It contains all changes that were acknowledged
 // before the call. With keys, only the bearers of their secret parts can read it. It returns the
-// same errors as [tasks.Client.OpenBackup] and w.
+// errors of [tasks.Client.OpenBackup], and those of writing to w.
 func Save(ctx context.Context, c *tasks.Client, w io.Writer, keys ...AgeKey) (*Description, error) {
-	return saveTo(ctx, running{c}, w, keys)
+	return saveTo(ctx, runningFarm{c}, w, keys)
 }
 
 // source is a farm that can be saved.
@@ -70,7 +73,7 @@ type source interface {
 }
 
 func saveTo(ctx context.Context, from source, w io.Writer, keys []AgeKey) (*Description, error) {
-	if w == os.Stdout {
+	if w == os.Stdout { // a shell may have redirected it into a file that others can read
 		if err := atomicfile.MakePrivate(w); err != nil {
 			return nil, err
 		}
@@ -82,21 +85,24 @@ func saveTo(ctx context.Context, from source, w io.Writer, keys []AgeKey) (*Desc
 	return d, err
 }
 
-// running is the source of a running farm.
-type running struct{ client *tasks.Client }
+// runningFarm is the source of a running farm.
+type runningFarm struct{ client *tasks.Client }
 
-func (r running) open(ctx context.Context) (io.ReadCloser, error) { return r.client.OpenBackup(ctx) }
+func (r runningFarm) open(ctx context.Context) (io.ReadCloser, error) {
+	return r.client.OpenBackup(ctx)
+}
 
 // confirmTimeout limits the wait for a farm that has lost its leader since the backup began.
 const confirmTimeout = 10 * time.Second
 
 // confirm gives the farm the date of a complete backup.
-func (r running) confirm(ctx context.Context, d *Description) {
+func (r runningFarm) confirm(ctx context.Context, d *Description) {
 	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
 	_ = r.client.ConfirmBackup(ctx, d.Taken) // the backup is sound all the same, and the farm only reports an older one
 }
 
+// receive writes the backup of a source to w, without confirming it.
 func receive(ctx context.Context, from source, w io.Writer, keys []AgeKey) (*Description, error) {
 	stream, err := from.open(ctx)
 	if err != nil {
@@ -114,12 +120,12 @@ func receive(ctx context.Context, from source, w io.Writer, keys []AgeKey) (*Des
 // pack checks, compresses and encrypts the bytes that a node sends. After an error the output has
 // no valid end.
 func pack(w io.Writer, from io.Reader, keys []AgeKey) (*Description, error) {
-	h, err := fsm.ReadBackupHeader(from)
+	header, err := fsm.ReadBackupHeader(from)
 	if err != nil {
 		return nil, err
 	}
-	if !record.ValidName(h.Cluster) { // it becomes part of file names
-		return nil, fmt.Errorf("%w: %.100q is not the ID of a farm", ErrDamaged, h.Cluster)
+	if !record.ValidName(header.Cluster) { // it becomes part of file names
+		return nil, fmt.Errorf("%w: %.100q is not the ID of a farm", ErrDamaged, header.Cluster)
 	}
 	endEncryption := func() error { return nil }
 	if len(keys) > 0 {
@@ -130,21 +136,21 @@ func pack(w io.Writer, from io.Reader, keys []AgeKey) (*Description, error) {
 		w, endEncryption = encrypted, encrypted.Close
 	}
 	// The machine may be a node, so compression gets one processor and the fastest level.
-	z, err := zstd.NewWriter(w, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1))
+	compressor, err := zstd.NewWriter(w, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1))
 	if err != nil {
 		return nil, err
 	}
-	if _, err := z.Write(h.Encode()); err != nil {
+	if _, err := compressor.Write(header.Encode()); err != nil {
 		return nil, err
 	}
-	if err := h.CopySnapshot(z, from); err != nil {
+	if err := header.CopySnapshot(compressor, from); err != nil {
 		return nil, err
 	}
-	if err := z.Close(); err != nil {
+	if err := compressor.Close(); err != nil {
 		return nil, err
 	}
 	if err := endEncryption(); err != nil {
 		return nil, err
 	}
-	return new(describe(h, len(keys) > 0)), nil
+	return new(describe(header, len(keys) > 0)), nil
 }

@@ -30,7 +30,7 @@ const (
 // backup, when it is complete and on disk. The error is tasks.ErrConflict if path has other content
 // than a backup.
 func SaveFile(ctx context.Context, c *tasks.Client, path string, keys ...AgeKey) (*Description, error) {
-	return saveFile(ctx, running{c}, path, keys)
+	return saveFile(ctx, runningFarm{c}, path, keys)
 }
 
 func saveFile(ctx context.Context, from source, path string, keys []AgeKey) (*Description, error) {
@@ -50,7 +50,7 @@ func saveFile(ctx context.Context, from source, path string, keys []AgeKey) (*De
 // positive, it then removes the oldest backups of this farm from the folder, so that keep of them
 // remain.
 func SaveInFolder(ctx context.Context, c *tasks.Client, dir string, keep int, keys ...AgeKey) (d *Description, path string, err error) {
-	return saveInFolder(ctx, running{c}, dir, keep, keys)
+	return saveInFolder(ctx, runningFarm{c}, dir, keep, keys)
 }
 
 func saveInFolder(ctx context.Context, from source, dir string, keep int, keys []AgeKey) (d *Description, path string, err error) {
@@ -72,10 +72,12 @@ func saveInFolder(ctx context.Context, from source, dir string, keep int, keys [
 	return d, path, nil
 }
 
-func saveAs(ctx context.Context, from source, dir string, keys []AgeKey, path func(*Description) string) (*Description, error) {
+// saveAs writes a backup into a temporary file in dir, syncs it, and renames it to the result of
+// finalPath. That is a function, because the name can depend on the header of the backup.
+func saveAs(ctx context.Context, from source, dir string, keys []AgeKey, finalPath func(*Description) string) (*Description, error) {
 	f, err := os.CreateTemp(dir, partialPrefix)
-	if wrong, ok := errors.AsType[*fs.PathError](err); ok {
-		return nil, fmt.Errorf("create a file in %s: %w", dir, wrong.Err)
+	if pathErr, ok := errors.AsType[*fs.PathError](err); ok {
+		return nil, fmt.Errorf("create a file in %s: %w", dir, pathErr.Err)
 	} else if err != nil {
 		return nil, err
 	}
@@ -84,7 +86,7 @@ func saveAs(ctx context.Context, from source, dir string, keys []AgeKey, path fu
 	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
 		return nil, err
 	}
-	if err := os.Rename(f.Name(), path(d)); err != nil {
+	if err := os.Rename(f.Name(), finalPath(d)); err != nil {
 		return nil, err
 	}
 	if err := disk.SyncFolder(dir); err != nil {
@@ -107,7 +109,8 @@ func (w *syncingWriter) Write(p []byte) (int, error) {
 	n, err := w.file.Write(p)
 	w.unsynced += n
 	if err == nil && w.unsynced >= syncBytes {
-		w.unsynced, err = 0, w.file.Sync()
+		w.unsynced = 0
+		err = w.file.Sync()
 	}
 	return n, err
 }
@@ -118,10 +121,12 @@ func prune(newest, cluster string, keep int) error {
 	dir := filepath.Dir(newest)
 	files, err := os.ReadDir(dir)
 	for _, f := range slices.Backward(files) { // the names sort by time, so the newest comes first
+		info, statErr := f.Info() // fails if the file has vanished
+		if statErr != nil || !info.Mode().IsRegular() || f.Name() == filepath.Base(newest) {
+			continue
+		}
 		remove := false
-		switch info, gone := f.Info(); {
-		case gone != nil || !info.Mode().IsRegular() || f.Name() == filepath.Base(newest):
-			// The file has vanished, is no regular file, or is the new backup.
+		switch {
 		case strings.HasPrefix(f.Name(), partialPrefix):
 			remove = time.Since(info.ModTime()) > abandonedAfter
 		case isBackupOf(f.Name(), cluster):

@@ -38,7 +38,8 @@ func ReadKeys(r io.Reader) (keys []AgeKey, err error) {
 	if len(text) > MaxKeyBytes {
 		return nil, fmt.Errorf("a file with keys can have at most %d bytes", MaxKeyBytes)
 	}
-	for i, line := range strings.Split(strings.TrimPrefix(string(text), "\ufeff"), "\n") {
+	const byteOrderMark = "\ufeff"
+	for i, line := range strings.Split(strings.TrimPrefix(string(text), byteOrderMark), "\n") {
 		line = strings.TrimSpace(line)
 		if line == "" || line[0] == '#' {
 			continue
@@ -57,10 +58,10 @@ func ReadKeys(r io.Reader) (keys []AgeKey, err error) {
 
 func parseKey(line string) (key AgeKey, ok bool) {
 	if id, err := age.ParseX25519Identity(line); err == nil {
-		return AgeKey{id.Recipient(), id}, true
+		return AgeKey{public: id.Recipient(), secret: id}, true
 	}
 	if id, err := age.ParseHybridIdentity(line); err == nil {
-		return AgeKey{id.Recipient(), id}, true
+		return AgeKey{public: id.Recipient(), secret: id}, true
 	}
 	if list, err := age.ParseRecipients(strings.NewReader(line)); err == nil { //nolint:staticcheck // users have X25519 keys
 		return AgeKey{public: list[0]}, true
@@ -70,7 +71,7 @@ func parseKey(line string) (key AgeKey, ok bool) {
 
 func recipients(keys []AgeKey) (list []age.Recipient) {
 	for _, k := range keys {
-		if k.public != nil { // age refuses an empty list
+		if k.public != nil { // a zero AgeKey is skipped, and age refuses a list that stays empty
 			list = append(list, k.public)
 		}
 	}
@@ -89,7 +90,7 @@ func decrypt(r io.Reader, keys []AgeKey) (io.Reader, error) {
 		return nil, fmt.Errorf("%w: it needs the file with the secret key (--key)", ErrKey)
 	}
 	plain, err := age.Decrypt(r, secrets...)
-	if _, wrong := errors.AsType[*age.NoIdentityMatchError](err); wrong {
+	if _, isOtherKey := errors.AsType[*age.NoIdentityMatchError](err); isOtherKey {
 		return nil, fmt.Errorf("%w: it was encrypted for another key", ErrKey)
 	}
 	if err != nil {

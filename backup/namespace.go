@@ -25,6 +25,11 @@ import (
 	"farm/tasks"
 )
 
+// This file restores a single namespace from a backup into a running farm. The variables are simply
+// imported. The timers need care: one that has become due since the backup may already have fired
+// in the farm, so the caller must choose whether it runs again. Replies for which the namespace
+// waited never return.
+
 // Timers selects the timers that return with a namespace. The waiting messages of the namespace to
 // itself, and the failed ones, count as timers that are due.
 type Timers string
@@ -74,42 +79,48 @@ func (*ChoiceError) Unwrap() error { return tasks.ErrConflict }
 // in a temporary folder. Errors include tasks.ErrNotFound if the backup lacks the namespace,
 // tasks.ErrConflict if the farm has it, and a *ChoiceError if a timer may have fired since the
 // backup.
-func RestoreNamespace(ctx context.Context, c *tasks.Client, r io.Reader, name string, o NamespaceOptions) (version uint64, err error) {
-	if !slices.Contains([]Timers{"", AllTimers, FutureTimers, NoTimers}, o.Timers) {
-		return 0, fmt.Errorf("%w: the choice of timers must be all, future or none, not %q", tasks.ErrInvalid, o.Timers)
+func RestoreNamespace(ctx context.Context, c *tasks.Client, r io.Reader, name string, opts NamespaceOptions) (version uint64, err error) {
+	if !slices.Contains([]Timers{"", AllTimers, FutureTimers, NoTimers}, opts.Timers) {
+		return 0, fmt.Errorf("%w: the choice of timers must be all, future or none, not %q", tasks.ErrInvalid, opts.Timers)
 	}
-	saved, err := readNamespace(ctx, r, name, o.Keys)
+	saved, err := readNamespace(ctx, r, name, opts.Keys)
 	if err != nil {
 		return 0, err
 	}
-	to := cmp.Or(o.As, name)
-	if _, err := c.Namespace(to).Show(ctx); err == nil {
-		return 0, fmt.Errorf(`%w: namespace %s exists (choose another name with --as, or run "farm ns remove %[2]s" first)`, tasks.ErrConflict, to)
+	newName := cmp.Or(opts.As, name)
+	if _, err := c.Namespace(newName).Show(ctx); err == nil {
+		return 0, fmt.Errorf(`%w: namespace %s exists (choose another name with --as, or run "farm ns remove %[2]s" first)`, tasks.ErrConflict, newName)
 	} else if !errors.Is(err, tasks.ErrNotFound) {
 		return 0, err
 	}
-	if to != name {
+	if newName != name {
 		saved.warnAboutCopy(ctx)
-		return saved.Version, c.Namespace(to).Import(ctx, saved.Items)
+		return saved.Version, c.Namespace(newName).Import(ctx, saved.Items)
 	}
-	timers, err := saved.chooseTimers(ctx, c, o.Timers)
+	timers, err := saved.chooseTimers(ctx, c, opts.Timers)
 	if err != nil {
 		return 0, err
 	}
 	if len(timers) == 0 {
-		return saved.Version, c.Namespace(to).ImportWithTimers(ctx, saved.Items, nil, nil)
+		return saved.Version, c.Namespace(newName).ImportWithTimers(ctx, saved.Items, nil, nil)
 	}
-	err = c.Namespace(to).ImportWithTimers(ctx, saved.Items, timers, slices.Collect(maps.Values(saved.chunks)))
-	isRefusal := func(kind error) bool { return errors.Is(err, kind) }
+	err = c.Namespace(newName).ImportWithTimers(ctx, saved.Items, timers, slices.Collect(maps.Values(saved.chunks)))
 	// A lasting refusal can be due to the timers alone, so offer a restore without them.
-	if slices.ContainsFunc([]error{tasks.ErrNotFound, tasks.ErrLimit, tasks.ErrInvalid}, isRefusal) && !isRefusal(tasks.ErrNoRoom) {
-		return 0, withoutTimers(err.Error()) // for example, the farm lacks their deployment
+	if isLastingRefusal(err) {
+		return 0, offerNoTimers(err.Error()) // for example, the farm lacks their deployment
 	}
 	return saved.Version, err
 }
 
-func withoutTimers(cause string) error {
-	return &ChoiceError{Cause: cause, Ways: []Way{{"to restore the namespace without timers", NoTimers}}}
+// isLastingRefusal reports whether the farm would refuse the same import again. A lack of room can
+// pass.
+func isLastingRefusal(err error) bool {
+	isRefusal := errors.Is(err, tasks.ErrNotFound) || errors.Is(err, tasks.ErrLimit) || errors.Is(err, tasks.ErrInvalid)
+	return isRefusal && !errors.Is(err, tasks.ErrNoRoom)
+}
+
+func offerNoTimers(cause string) error {
+	return &ChoiceError{Cause: cause, Ways: []Way{{Purpose: "to restore the namespace without timers", Timers: NoTimers}}}
 }
 
 // ReadNamespace returns the content of one namespace of a backup, for a copy with
@@ -133,6 +144,7 @@ type savedNamespace struct {
 	requests string                     // describes the requests for whose replies it waits, or is empty
 }
 
+// readNamespace loads the whole backup into a temporary folder, and copies one namespace out of it.
 func readNamespace(ctx context.Context, r io.Reader, name string, keys []AgeKey) (*savedNamespace, error) {
 	dir, err := os.MkdirTemp("", "farm-backup-")
 	if err != nil {
@@ -140,20 +152,20 @@ func readNamespace(ctx context.Context, r io.Reader, name string, keys []AgeKey)
 	}
 	defer os.RemoveAll(dir)
 	saved := &savedNamespace{Contents: tasks.Contents{Items: map[string][]byte{}}, name: name, chunks: map[chunk.Hash]chunk.Chunk{}}
-	_, err = unpack(ctx, r, keys, func(h *fsm.BackupHeader, snapshot io.Reader) error {
-		m, err := fsm.LoadBackup(ctx, dir, h, snapshot)
+	_, err = unpack(ctx, r, keys, func(header *fsm.BackupHeader, snapshot io.Reader) error {
+		machine, err := fsm.LoadBackup(ctx, dir, header, snapshot)
 		if err != nil {
 			return err
 		}
-		m.View(func(s *scheduler.State) {
+		machine.View(func(s *scheduler.State) {
 			saved.read(ctx, s)
 			for hash := range saved.chunks {
-				saved.chunks[hash] = chunk.Chunk{Hash: hash, Bytes: slices.Clone(m.ReadChunk(hash))}
+				saved.chunks[hash] = chunk.Chunk{Hash: hash, Bytes: slices.Clone(machine.ReadChunk(hash))}
 			}
 		})
-		return m.Close()
+		return machine.Close()
 	})
-	if err == nil && saved.Version == 0 { // read has left the version at 0
+	if err == nil && saved.Version == 0 { // read has not found the namespace
 		err = fmt.Errorf("%w: the backup has no namespace %s", tasks.ErrNotFound, name)
 	}
 	return saved, err
@@ -161,38 +173,38 @@ func readNamespace(ctx context.Context, r io.Reader, name string, keys []AgeKey)
 
 // read fills in everything except the bytes of the chunks, if the state has the namespace. A member
 // of a loop gets its content after a whole round.
-func (n *savedNamespace) read(ctx context.Context, s *scheduler.State) {
-	content := s.AfterRounds([]string{n.name}, s.Membership)
+func (n *savedNamespace) read(ctx context.Context, state *scheduler.State) {
+	content := state.AfterRounds([]string{n.name}, state.Membership)
 	entry := content.Namespace(n.name)
 	if entry == nil || !entry.Exists() {
 		return
 	}
 	n.Version = entry.Version
 	content.Items(n.name, 0, func(key string, value []byte, _ uint64) { n.Items[key] = value })
-	if receipts := s.Ledgers().Export(n.name); receipts != nil {
+	if receipts := state.Ledgers().Export(n.name); receipts != nil {
 		n.Items[record.ReceiptsItem] = receipts
 	}
-	for _, t := range slices.Concat(unrepaired(s, n.name), s.Live(n.name, "", math.MaxInt)) {
-		// returns is false for a task that is not restored as a timer.
-		timer, returns := t.ForRestore(s.Shift)
-		if !returns {
+	const anyJob = ""
+	for _, task := range slices.Concat(retryableFailures(state, n.name), state.Live(n.name, anyJob, math.MaxInt)) {
+		timer, isRestorable := task.ForRestore(state.Shift)
+		if !isRestorable {
 			continue
 		}
 		n.timers = append(n.timers, apiconv.RestoredTimer(timer))
-		for _, m := range timer.Task.Options.Attached.Manifests() {
-			for _, hash := range m.Chunks {
+		for _, manifest := range timer.Task.Options.Attached.Manifests() {
+			for _, hash := range manifest.Chunks {
 				n.chunks[hash] = chunk.Chunk{} // readNamespace fills in the bytes
 			}
 		}
 	}
 	slices.SortStableFunc(n.timers, func(a, b *api.RestoredTimer) int { return cmp.Compare(a.Task.At, b.Task.At) })
-	n.requests = kinds.RequestList(s.OpenRequests(n.name, func(*record.Task) bool { return true }))
-	warnAboutLoop(ctx, s, n.name)
+	n.requests = kinds.RequestList(state.OpenRequests(n.name, func(*record.Task) bool { return true }))
+	warnAboutLoop(ctx, state, n.name)
 }
 
-// unrepaired returns the failed tasks that the present content of a namespace can still get by a
-// retry, the oldest first.
-func unrepaired(s *scheduler.State, name string) (list []*record.Task) {
+// retryableFailures returns the failed tasks of a namespace that a retry could still apply to its
+// present content, the oldest first.
+func retryableFailures(s *scheduler.State, name string) (list []*record.Task) {
 	_, _ = s.FinishedFrom("", math.MaxInt, func(t *record.Task) bool { // the empty position is always valid
 		if t.Namespace != name || t.State != record.Failed {
 			return true
@@ -218,18 +230,18 @@ func (n *savedNamespace) chooseTimers(ctx context.Context, c *tasks.Client, choi
 		return nil, err
 	case len(n.timers) > 0 && status.Level < since.RestoredTimers:
 		const text = "in the backup, %s has %s; the farm can restore timers when all its nodes are upgraded"
-		return nil, withoutTimers(fmt.Sprintf(text, n.name, timerList(n.timers)))
+		return nil, offerNoTimers(fmt.Sprintf(text, n.name, timerList(n.timers)))
 	}
 	now := cmp.Or(status.Time, time.Now()).UnixNano()
-	due := slices.DeleteFunc(slices.Clone(n.timers), func(x *api.RestoredTimer) bool { return x.Task.At > now })
+	due := slices.DeleteFunc(slices.Clone(n.timers), func(timer *api.RestoredTimer) bool { return timer.Task.At > now })
 	switch {
 	case choice == FutureTimers:
 		return n.timers[len(due):], nil // the due timers come first
 	case choice == "" && (len(due) > 0 || n.requests != ""):
 		return nil, n.askForChoice(due)
 	}
-	for _, x := range due {
-		x.Task.At = 0
+	for _, timer := range due {
+		timer.Task.At = 0 // it starts at once
 	}
 	return n.timers, nil
 }
@@ -238,27 +250,27 @@ func (n *savedNamespace) chooseTimers(ctx context.Context, c *tasks.Client, choi
 func (n *savedNamespace) askForChoice(due []*api.RestoredTimer) error {
 	replies := fmt.Sprintf("in the backup, %s waits for replies, which do not come again, to %s", n.name, n.requests)
 	if len(due) == 0 {
-		return &ChoiceError{Cause: replies, Ways: []Way{{"to give up the replies", FutureTimers}}}
+		return &ChoiceError{Cause: replies, Ways: []Way{{Purpose: "to give up the replies", Timers: FutureTimers}}}
 	}
 	cause := fmt.Sprintf("%s has timers that are due, and may have fired since the backup (%s)", n.name, timerList(due))
 	if n.requests != "" {
 		cause += "; " + replies
 	}
-	return &ChoiceError{Cause: cause, Ways: []Way{{"to run these timers now", AllTimers}, {"to give them up", FutureTimers}}}
+	return &ChoiceError{Cause: cause, Ways: []Way{{Purpose: "to run these timers now", Timers: AllTimers}, {Purpose: "to give them up", Timers: FutureTimers}}}
 }
 
 // timerList counts timers, and names the first ones with their times.
 func timerList(timers []*api.RestoredTimer) string {
 	var titles []string
-	for _, x := range timers[:min(len(timers), kinds.NamedTimers)] {
+	for _, timer := range timers[:min(len(timers), kinds.NamedTimers)] {
 		method, at := "", ""
-		if x.Task.Kind != "" { // a cell states no kind, and has no method
-			method = x.Task.Work.GetCall()
+		if timer.Task.Kind != "" { // a cell states no kind, and has no method
+			method = timer.Task.Work.GetCall()
 		}
-		if x.Task.At != 0 {
-			at = " for " + time.Unix(0, x.Task.At).UTC().Format(time.RFC3339)
+		if timer.Task.At != 0 {
+			at = " for " + time.Unix(0, timer.Task.At).UTC().Format(time.RFC3339)
 		}
-		titles = append(titles, kinds.TimerTitle(x.Task.Id, method)+at)
+		titles = append(titles, kinds.TimerTitle(timer.Task.Id, method)+at)
 	}
 	return kinds.TimerList(len(timers), titles)
 }
@@ -279,9 +291,9 @@ func warnAboutLoop(ctx context.Context, s *scheduler.State, name string) {
 	if len(loops) == 0 || s.Membership(name).WholeRounds {
 		return
 	}
-	storedRounds := map[string]int{}
-	if x := s.StepInfo(loops[0], nil); x.StoreEvery != 0 {
-		storedRounds[x.ID] = int(x.Done)
+	storedRounds := map[string]int{} // by loop; only a loop with a store interval has an entry
+	if loop := s.StepInfo(loops[0], nil); loop.StoreEvery != 0 {
+		storedRounds[loop.ID] = int(loop.Done)
 	}
 	warn(ctx, warning.UnfinishedLoop(loops[0], storedRounds, "only a restore of the whole farm brings back the loop and its messages from this backup"))
 }

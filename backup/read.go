@@ -23,8 +23,8 @@ const (
 // maxWindow limits the memory for decompression, in bytes.
 const maxWindow = 128 << 20
 
-// watchedReader ends with its context, and keeps its first error, which the layers above it would
-// report as damage.
+// watchedReader is a reader that fails when its context ends, and that remembers its first error.
+// Decryption and decompression would report such an error as damage, so their caller looks here.
 type watchedReader struct {
 	ctx context.Context
 	r   io.Reader
@@ -41,29 +41,33 @@ func (w *watchedReader) Read(p []byte) (n int, err error) {
 	return n, err
 }
 
-// unpack decrypts and decompresses a backup, and calls use with its parts.
-func unpack(ctx context.Context, r io.Reader, keys []AgeKey, use func(h *fsm.BackupHeader, snapshot io.Reader) error) (d Description, err error) {
+// unpack decrypts and decompresses a backup, and calls use with its header and the snapshot that
+// follows.
+func unpack(ctx context.Context, r io.Reader, keys []AgeKey, use func(header *fsm.BackupHeader, snapshot io.Reader) error) (d Description, err error) {
 	// file watches the given bytes, and content the decrypted and decompressed ones.
 	file, content := &watchedReader{ctx: ctx, r: r}, &watchedReader{ctx: ctx}
+	// An error of a lower layer causes errors in those above it, so report the lowest one.
 	defer func() {
+		if err == nil {
+			return
+		}
 		switch {
-		case err == nil:
 		case ctx.Err() != nil:
 			err = ctx.Err()
 		case file.err != nil:
 			err = file.err
 		case content.err != nil:
 			err = damaged(content.err)
-		case errors.Is(err, fsm.ErrCorrupt), isCut(err):
+		case errors.Is(err, fsm.ErrCorrupt), isTruncated(err):
 			err = damaged(err)
 		}
 	}()
 	in := bufio.NewReader(file)
-	encrypted := begins(in, ageMagic)
+	encrypted := startsWith(in, ageMagic)
 	switch {
-	case in.Buffered() == 0:
+	case in.Buffered() == 0: // startsWith has tried to fill the buffer
 		return d, fmt.Errorf("%w: it is empty", ErrNotBackup)
-	case begins(in, exportMagic):
+	case startsWith(in, exportMagic):
 		return d, fmt.Errorf(`%w: it is an exported namespace, which "farm ns import" reads`, ErrNotBackup)
 	case encrypted:
 		plain, err := decrypt(in, keys)
@@ -73,31 +77,33 @@ func unpack(ctx context.Context, r io.Reader, keys []AgeKey, use func(h *fsm.Bac
 		in = bufio.NewReader(plain)
 	}
 	content.r = in
-	if begins(in, zstdMagic) {
-		z, err := zstd.NewReader(in, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxWindow))
+	if startsWith(in, zstdMagic) {
+		decompressor, err := zstd.NewReader(in, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxWindow))
 		if err != nil {
 			return d, err
 		}
-		defer z.Close()
-		content.r = z
+		defer decompressor.Close()
+		content.r = decompressor
 	}
-	h, err := fsm.ReadBackupHeader(content)
+	header, err := fsm.ReadBackupHeader(content)
 	if err != nil {
 		return d, err
 	}
-	return describe(h, encrypted), use(h, content)
+	return describe(header, encrypted), use(header, content)
 }
 
-func begins(r *bufio.Reader, magic string) bool {
+func startsWith(r *bufio.Reader, magic string) bool {
 	b, _ := r.Peek(len(magic)) // after an error, the next read fails too
 	return string(b) == magic
 }
 
-func isCut(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) }
+func isTruncated(err error) bool {
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+}
 
 // damaged returns ErrDamaged with a cause.
 func damaged(cause error) error {
-	if isCut(cause) {
+	if isTruncated(cause) {
 		return fmt.Errorf("%w: its end is missing", ErrDamaged)
 	}
 	text := cause.Error()

@@ -24,6 +24,9 @@ import (
 	"farm/tasks"
 )
 
+// firstLocalNode is the ID and the folder name of the first node of a local or embedded farm.
+const firstLocalNode = "n1"
+
 // RestoreOptions configure a restore.
 type RestoreOptions struct {
 	Keys []AgeKey // needed if the backup is encrypted
@@ -44,7 +47,7 @@ type RestoreOptions struct {
 	// revoked since. The backup of a secured farm needs either Secret or KeepTokens.
 	KeepTokens bool
 
-	unpause string // the command that ends the pause, if it needs further flags
+	unpauseCommand string // the command that ends the pause, if it needs further flags
 }
 
 // Inventory describes a backup and counts its content.
@@ -61,47 +64,52 @@ type Inventory struct {
 //
 // The original farm may have done the unfinished work of the backup since. So if there is any, the
 // new farm is paused until [tasks.Client.Unpause], and Restore logs that too.
-func Restore(ctx context.Context, r io.Reader, dir string, o RestoreOptions) (v *Inventory, err error) {
-	v = &Inventory{}
-	c := replica.RestoreConfig{Data: dir, ID: o.NodeID, FailRunning: o.FailInterrupted, KeepTokens: o.KeepTokens}
+func Restore(ctx context.Context, r io.Reader, dir string, opts RestoreOptions) (inventory *Inventory, err error) {
+	inventory = &Inventory{}
+	config := replica.RestoreConfig{Data: dir, ID: opts.NodeID, FailRunning: opts.FailInterrupted, KeepTokens: opts.KeepTokens}
 	// Inspect sees the state of the backup, and reports whether the new farm must begin paused.
-	c.Inspect = func(s *scheduler.State) bool {
-		v.Namespaces, v.Schedules, v.Tasks = len(s.Namespaces("", record.MaxNamespaces)), len(s.Schedules()), tasks.TaskCounts(s.Counts())
-		hasLoop := slices.ContainsFunc(s.Loops(nil), func(x *record.StepInfo) bool { return !x.State.Final() })
-		hasWork := v.Tasks.Queued+v.Tasks.Running > 0 || v.Schedules > 0 || hasLoop
-		v.Paused = o.Paused || s.Paused() || hasWork
-		return v.Paused
+	config.Inspect = func(s *scheduler.State) bool {
+		inventory.Namespaces = len(s.Namespaces("", record.MaxNamespaces))
+		inventory.Schedules = len(s.Schedules())
+		inventory.Tasks = tasks.TaskCounts(s.Counts())
+		hasLoop := slices.ContainsFunc(s.Loops(nil), func(loop *record.StepInfo) bool { return !loop.State.Final() })
+		hasWork := inventory.Tasks.Queued+inventory.Tasks.Running > 0 || inventory.Schedules > 0 || hasLoop
+		inventory.Paused = opts.Paused || s.Paused() || hasWork
+		return inventory.Paused
 	}
-	if o.Secret != "" {
-		secret, err := credential.Parse(o.Secret)
+	if opts.Secret != "" {
+		secret, err := credential.Parse(opts.Secret)
 		if err != nil {
 			return nil, fmt.Errorf("%w: %w", tasks.ErrInvalid, err)
 		}
-		c.Secret = &secret
+		config.Secret = &secret
 	}
-	var remarks []string // they wait until the whole file is checked
-	noting := warning.To(ctx, func(text string) { remarks = append(remarks, text) })
-	v.Description, err = unpack(ctx, r, o.Keys, func(h *fsm.BackupHeader, snapshot io.Reader) error { return replica.Restore(noting, h, snapshot, c) })
+	// Hold the warnings back until the whole file is checked.
+	var remarks []string
+	collecting := warning.To(ctx, func(text string) { remarks = append(remarks, text) })
+	inventory.Description, err = unpack(ctx, r, opts.Keys, func(h *fsm.BackupHeader, snapshot io.Reader) error {
+		return replica.Restore(collecting, h, snapshot, config)
+	})
 	if err != nil {
 		return nil, err
 	}
 	for _, text := range remarks {
 		warn(ctx, text)
 	}
-	if v.Paused {
+	if inventory.Paused {
 		warn(ctx, "the new farm begins paused, because the original may have done its unfinished work since the backup. "+
-			"When it runs, this lets it work: "+cmp.Or(o.unpause, "farm restore --unpause"))
+			"When it runs, this lets it work: "+cmp.Or(opts.unpauseCommand, "farm restore --unpause"))
 	}
-	return v, nil
+	return inventory, nil
 }
 
 // RestoreLocal is Restore for the folder of "farm dev" or package embedded. The farm gets a new
-// secret, so o must not have NodeID, Secret or KeepTokens.
-func RestoreLocal(ctx context.Context, r io.Reader, dir string, o RestoreOptions) (*Inventory, error) {
-	if o.NodeID != "" || o.Secret != "" || o.KeepTokens {
+// secret, so opts must not have NodeID, Secret or KeepTokens.
+func RestoreLocal(ctx context.Context, r io.Reader, dir string, opts RestoreOptions) (*Inventory, error) {
+	if opts.NodeID != "" || opts.Secret != "" || opts.KeepTokens {
 		return nil, fmt.Errorf("%w: a local farm chooses its node IDs and its secret itself", tasks.ErrInvalid)
 	}
-	o.unpause = argv.Quote([]string{"farm", "restore", "--unpause", "--dir", dir})
+	opts.unpauseCommand = argv.Quote([]string{"farm", "restore", "--unpause", "--dir", dir})
 	dir, err := filepath.Abs(dir)
 	if err != nil {
 		return nil, err
@@ -112,31 +120,35 @@ func RestoreLocal(ctx context.Context, r io.Reader, dir string, o RestoreOptions
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return nil, err
 	}
+	// Build the farm in a folder beside dir, so that a failure leaves nothing behind.
 	parent := filepath.Dir(dir)
 	if err := disk.MkdirAllSynced(parent); err != nil {
 		return nil, err
 	}
-	building, err := os.MkdirTemp(parent, ".farm-restore-")
+	staging, err := os.MkdirTemp(parent, ".farm-restore-")
 	if err != nil {
 		return nil, err
 	}
-	defer os.RemoveAll(building)
-	secret, err := credential.LocalSecret(building, false)
-	if err := errors.Join(err, disk.WriteSynced(filepath.Join(building, ".gitignore"), []byte("*\n"))); err != nil {
+	defer os.RemoveAll(staging)
+	const openFarm = false
+	secret, err := credential.LocalSecret(staging, openFarm)
+	if err := errors.Join(err, disk.WriteSynced(filepath.Join(staging, ".gitignore"), []byte("*\n"))); err != nil {
 		return nil, err
 	}
-	o.NodeID, o.Secret = "n1", secret.Text()
-	v, err := Restore(ctx, r, filepath.Join(building, o.NodeID), o)
+	opts.NodeID, opts.Secret = firstLocalNode, secret.Text()
+	inventory, err := Restore(ctx, r, filepath.Join(staging, opts.NodeID), opts)
 	if err != nil {
 		return nil, err
 	}
-	if err := disk.OwnerOf(dir).Give(building, func(string) bool { return true }); err != nil {
+	// The files must belong to the owner of dir, also if root runs the restore.
+	everything := func(string) bool { return true }
+	if err := disk.OwnerOf(dir).Give(staging, everything); err != nil {
 		return nil, err
 	}
-	if err := syscall.Rename(building, dir); err != nil { // unlike os.Rename, it replaces an empty folder
+	if err := syscall.Rename(staging, dir); err != nil { // unlike os.Rename, it replaces an empty folder
 		return nil, fmt.Errorf("create %s: %w", dir, err)
 	}
-	return v, disk.SyncFolder(parent)
+	return inventory, disk.SyncFolder(parent)
 }
 
 // Verify checks a backup by restoring it into a temporary folder.
@@ -151,6 +163,7 @@ func Verify(ctx context.Context, r io.Reader, keys ...AgeKey) (*Inventory, error
 	return Restore(silent, r, dir, RestoreOptions{Keys: keys, Secret: credential.NewFounder().Text()})
 }
 
+// warn passes a warning to the receiver that ctx names, or logs it if there is none.
 func warn(ctx context.Context, text string) {
 	if !warning.Tell(ctx, text) {
 		slog.Warn("farm: " + text)

@@ -55,7 +55,8 @@ func OpenStopped(ctx context.Context, dirs ...string) (*Stopped, error) {
 
 // nodeFolders returns the data folders of a local or embedded farm, and any other folder itself.
 func nodeFolders(dir string) (nodes []string, err error) {
-	if !datafolder.OfNode(filepath.Join(dir, "n1")) { // a restored local farm has nothing else yet
+	// The folder of the first node is the only sign that each local farm has, even a restored one.
+	if !datafolder.OfNode(filepath.Join(dir, firstLocalNode)) {
 		return []string{dir}, nil
 	}
 	files, err := os.ReadDir(dir)

@@ -2,8 +2,9 @@ package remote
 
 import "time"
 
-// Repeated failed logins can lock the user's account. So farm pauses after a refusal, and finally
-// logs in only through a shared connection, which needs no authentication.
+// This file decides when and how farm logs in to a host of --ssh again. Repeated failed logins can
+// lock the user's account. So farm pauses after a refusal, and finally logs in only through a
+// shared connection (a ControlMaster of ssh), which needs no authentication.
 
 const (
 	// maxRefusals is the number of refused logins in a row after which farm only uses shared
@@ -42,37 +43,39 @@ const (
 type outcome struct {
 	route    route
 	master   master // the shared connection that existed when the login ended
-	accepted bool   // the host has greeted
-	cause    cause
+	accepted bool   // the login has reached the host's shell
+	cause    cause  // why the login has ended
 }
 
 // access decides when and how farm logs in to a host again. It reads no clock and no file.
 type access struct {
-	refusals    int
-	barredUntil time.Time // the end of the pause after a refusal
-	useless     master    // a login was refused although this shared connection existed
-	silent      master    // the shared connection that has last fallen silent
-	avoidUntil  time.Time // until then, logins bypass the silent shared connection
+	refusals      int       // in a row
+	barredUntil   time.Time // the end of the pause after a refusal
+	refusedMaster master    // a login was refused although this shared connection existed
+	silentMaster  master    // the shared connection that has last fallen silent
+	avoidUntil    time.Time // until then, logins bypass the silent shared connection
 }
 
 // record updates the refusals, the pause and the silent connection after a login.
-func (a *access) record(o outcome, now time.Time) {
-	shared := o.route == usualRoute && o.master != noMaster
-	if o.accepted && !shared {
+func (a *access) record(result outcome, now time.Time) {
+	shared := result.route == usualRoute && result.master != noMaster
+	if result.accepted && !shared {
 		a.refusals, a.barredUntil = 0, time.Time{}
 	}
-	fellSilent := shared && o.cause == silent
-	bypassed := o.route == ownRoute && o.accepted
+	// A silent shared connection is bypassed for a while, and each successful bypass extends that
+	// time.
+	fellSilent := shared && result.cause == silent
+	bypassed := result.route == ownRoute && result.accepted
 	if fellSilent || bypassed {
-		a.silent, a.avoidUntil = o.master, now.Add(avoidTime)
+		a.silentMaster, a.avoidUntil = result.master, now.Add(avoidTime)
 	}
-	if o.cause != refused {
+	if result.cause != refused {
 		return
 	}
 	a.refusals++
 	a.barredUntil = now.Add(a.refusalPause())
 	if shared {
-		a.useless = o.master
+		a.refusedMaster = result.master
 	}
 }
 
@@ -91,11 +94,11 @@ func (a *access) mayAuthenticate(now time.Time) bool {
 	return !a.exhausted() && !now.Before(a.barredUntil)
 }
 
-// route returns the way for a login that begins now. m is the present shared connection.
-func (a *access) route(m master, now time.Time) route {
+// route returns the way for a login that begins now. current is the present shared connection.
+func (a *access) route(current master, now time.Time) route {
 	mayAuthenticate := a.mayAuthenticate(now)
-	avoided := m != noMaster && m == a.silent && now.Before(a.avoidUntil)
-	usable := m != noMaster && m != a.useless
+	avoided := current != noMaster && current == a.silentMaster && now.Before(a.avoidUntil)
+	usable := current != noMaster && current != a.refusedMaster
 	switch {
 	case mayAuthenticate && avoided:
 		return ownRoute

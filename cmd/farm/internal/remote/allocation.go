@@ -14,7 +14,8 @@ import (
 	"farm/cmd/farm/internal/remote/tunnel"
 )
 
-// allocation is a job of Slurm with its one worker.
+// allocation is a job of Slurm with its one worker. The allocator decides about it, and a goroutine
+// of its own runs it in runAllocation.
 type allocation struct {
 	*slurm.Allocation
 	submitted time.Time
@@ -27,11 +28,11 @@ type allocation struct {
 	joined    bool      // the farm lists its worker
 	dismissed bool      // farm has ended it, because its machine is or may be broken
 	drained   bool      // its worker gets no new attempts, for the same reason
-	counted   bool      // with OneAttempt: judgeMachines has counted the outcome of its attempt
+	counted   bool      // with SlurmConfig.OneAttempt: judgeMachines has counted the outcome of its attempt
 	ends      time.Time // of the lifetime of its worker; zero without one
 
-	// serve sets these fields.
-	err     error
+	// runAllocation sets these fields.
+	err     error // why the allocation was not granted, or its worker has failed
 	limits  slurm.Limits
 	length  time.Duration // from the grant to the time limit; valid once ready is set
 	readyAt time.Time
@@ -42,42 +43,51 @@ type allocation struct {
 // worker returns the name of the worker of a granted allocation.
 func (a *allocation) worker() string { return a.Node() + "-" + a.ID() }
 
-// serve waits for the grant until ctx ends, runs the worker until that ends, and releases the
-// allocation.
-func (f *Fleet) serve(ctx context.Context, a *allocation) {
+// runAllocation waits for the grant until ctx ends, runs the worker until that ends, and releases
+// the allocation.
+func (f *Fleet) runAllocation(ctx context.Context, alloc *allocation) {
 	defer func() {
 		warn := func(err error) { f.notify(Notice{Level: slog.LevelWarn, Text: err.Error()}) }
-		if err := a.Release(f.draining, warn); err != nil {
+		if err := alloc.Release(f.draining, warn); err != nil {
 			warn(err)
 		}
 	}()
-	a.err = a.Await(ctx)
-	if a.err == nil && f.isShunned(a.Node()) {
-		a.err = errShunned
+	alloc.err = alloc.Await(ctx)
+	if alloc.err == nil && f.isShunned(alloc.Node()) {
+		alloc.err = errShunned
 	}
-	if a.err != nil {
+	if alloc.err != nil {
 		return
 	}
-	h := &host{Fleet: f, name: a.Node(), settle: func() {}, overdue: func() bool { return false }, allocation: a}
-	h.hello = tunnel.Hello{Key: rand.Text(), Token: f.token.text, Args: f.workerArgs(a.worker()), Allocation: a.ID()}
-	limits, err := a.Limits(f.draining)
-	if err != nil && f.draining.Err() == nil {
-		h.tell(slog.LevelWarn, "its worker may not know the end and the memory of allocation %s: %v", a.ID(), err)
+
+	// From here on, the machine is treated like a host of --ssh, with srun in place of ssh.
+	h := &host{
+		Fleet: f, name: alloc.Node(), allocation: alloc,
+		markSettled: func() {}, stopReadyTimer: func() bool { return false },
 	}
-	a.limits = limits
+	h.hello = tunnel.Hello{Key: rand.Text(), Token: f.token.text, Args: f.workerArgs(alloc.worker()), Allocation: alloc.ID()}
+	limits, err := alloc.Limits(f.draining)
+	if err != nil && f.draining.Err() == nil {
+		h.notifyf(slog.LevelWarn, "its worker may not know the end and the memory of allocation %s: %v", alloc.ID(), err)
+	}
+	alloc.limits = limits
 	if !limits.End.IsZero() {
-		a.length = time.Until(limits.End)
+		alloc.length = time.Until(limits.End)
 	}
 	warning, _ := f.cfg.Slurm.Options.Warning() // the signal of --signal before the time limit
-	h.process = func(ctx context.Context) *exec.Cmd { return a.Step(ctx, limits, warning, f.binary.command()) }
-	ended, yield := make(chan struct{}), make(chan slurm.Yield)
-	go func() { yield <- slurm.Watch(f.draining, f.nodes.client, a.worker(), ended) }()
+	h.process = func(ctx context.Context) *exec.Cmd { return alloc.Step(ctx, limits, warning, f.binary.command()) }
+
+	// Run the worker, and meanwhile watch whether it does useful work.
+	ended := make(chan struct{})
+	yield := make(chan slurm.Yield)
+	go func() { yield <- slurm.Watch(f.draining, f.nodes.client, alloc.worker(), ended) }()
 	last, err := h.session()
-	h.overdue() // stops the timer of readyTimeout
+	h.stopReadyTimer()
 	close(ended)
-	a.err, a.yield = err, <-yield
-	a.revoked = a.Revoked()
+	alloc.yield = <-yield
+	alloc.err = err
+	alloc.revoked = alloc.Revoked()
 	if last.Kind == tunnel.Failed {
-		a.err = errors.New(cmp.Or(last.Text, "its worker has failed"))
+		alloc.err = errors.New(cmp.Or(last.Text, "its worker has failed"))
 	}
 }

@@ -15,6 +15,14 @@ import (
 	"farm/tasks"
 )
 
+// This file has the control loop of --slurm. Once a second, plan measures the waiting work, and
+// lets slurm.Policy decide whether to submit or withdraw allocations. Each allocation runs in its
+// own goroutine, and recordEnd tells the policy whether it was of use.
+//
+// The allocator also keeps work away from machines that seem broken. To shun a machine is to
+// exclude it from submissions and to start no worker on it. broken.go, suspect.go and machines.go
+// find such machines.
+
 const (
 	// planEvery is the time between two looks at the waiting work. Each leads to one submission at
 	// most.
@@ -52,9 +60,10 @@ type SlurmConfig struct {
 	OnlyCommands bool // the workers allow commands, and no programs
 }
 
-// submitted returns the options for salloc. A worker passes the warning of --signal on only to
-// commands.
-func (c *SlurmConfig) submitted() slurm.Options {
+// sallocOptions returns the options for salloc. If the user asks for a signal before the time limit
+// (--signal), and that signal is meant for commands or for the batch script, the options make Slurm
+// send a carrier signal instead, which the worker passes on to its commands.
+func (c *SlurmConfig) sallocOptions() slurm.Options {
 	if warning, relayed := c.Options.Warning(); c.OnlyCommands || warning.ToScript {
 		return relayed
 	}
@@ -64,285 +73,310 @@ func (c *SlurmConfig) submitted() slurm.Options {
 // allocator keeps as many allocations as the waiting work needs. Only the goroutine of run uses it.
 type allocator struct {
 	*Fleet
-	farm    *tasks.Client
-	policy  slurm.Policy
-	shape   slurm.Shape      // the labels and resources of the fleet's workers
-	lengths slurm.Lengths    // finds tasks that outlast every allocation
-	live    []*allocation    // the oldest first
-	over    chan *allocation // gets each allocation that has ended
+	client   *tasks.Client
+	policy   slurm.Policy
+	shape    slurm.Shape      // the labels and resources of the fleet's workers
+	lengths  slurm.Lengths    // finds tasks that outlast every allocation
+	live     []*allocation    // the oldest first
+	finished chan *allocation // gets each allocation that has ended
 
-	needed   int                  // further workers for the waiting work
-	forLoops int                  // further workers for loops that run without tasks
-	askedAt  time.Time            // for the reason of a pending allocation
-	told     map[string]time.Time // the time of each recent notice
+	needed        int                  // further workers for the waiting work
+	forLoops      int                  // further workers for loops that run without tasks
+	reasonAskedAt time.Time            // when Slurm was last asked why an allocation is pending
+	notifiedAt    map[string]time.Time // the time of each recent notice
 
 	broken   []string               // machines on which a job only fails
-	failing  map[string]*failingJob // by ID
-	machines slurm.Machines         // with OneAttempt
+	failing  map[string]*failingJob // the jobs that may have met a broken machine, by ID
+	machines slurm.Machines         // finds broken machines with OneAttempt
 }
 
 // startAllocations begins to submit allocations.
 func (f *Fleet) startAllocations() {
 	cfg := f.cfg.Slurm
-	x := &allocator{Fleet: f, farm: f.nodes.client, policy: slurm.Policy{Max: cfg.Max}, over: make(chan *allocation), told: map[string]time.Time{},
-		shape:   slurm.Shape{Options: cfg.Options, Labels: cfg.Labels, Slots: cfg.Options.LeastCPUs()},
-		lengths: slurm.Lengths{Options: cfg.Options}, failing: map[string]*failingJob{}}
+	al := &allocator{
+		Fleet:      f,
+		client:     f.nodes.client,
+		policy:     slurm.Policy{Max: cfg.Max},
+		shape:      slurm.Shape{Options: cfg.Options, Labels: cfg.Labels, Slots: cfg.Options.LeastCPUs()},
+		lengths:    slurm.Lengths{Options: cfg.Options},
+		finished:   make(chan *allocation),
+		notifiedAt: map[string]time.Time{},
+		failing:    map[string]*failingJob{},
+	}
 	if cfg.OneAttempt {
-		x.shape.Slots = 1
+		al.shape.Slots = 1
 	}
 	if text := slurm.IgnoredCluster(); text != "" {
-		x.tell(slog.LevelWarn, "%s", text)
+		al.notifyOnce(slog.LevelWarn, "%s", text)
 	}
 	go func() {
 		defer close(f.ended)
-		if err := x.run(); err != nil {
+		if err := al.run(); err != nil {
 			f.err = fmt.Errorf("--slurm: %w", err)
 		}
 	}()
 }
 
 // run returns when no allocation is left and none will follow.
-func (x *allocator) run() error {
+func (al *allocator) run() error {
 	ticks := time.NewTicker(planEvery)
 	defer ticks.Stop()
-	x.plan()
-	for x.draining.Err() == nil && (len(x.live) > 0 || x.policy.Stopped() == nil) {
+	al.plan()
+	for al.draining.Err() == nil && (len(al.live) > 0 || al.policy.Stopped() == nil) {
 		select {
-		case <-x.draining.Done():
+		case <-al.draining.Done():
 		case <-ticks.C:
-			x.plan()
-		case a := <-x.over:
-			if x.cfg.Slurm.OneAttempt && !a.counted { // it can end between two plans
-				x.judgeMachines()
+			al.plan()
+		case alloc := <-al.finished:
+			// An attempt can begin and end between two plans. Count its outcome while its
+			// allocation is still live.
+			if al.cfg.Slurm.OneAttempt && !alloc.counted {
+				al.judgeMachines()
 			}
-			x.live = slices.DeleteFunc(x.live, func(o *allocation) bool { return o == a })
-			x.judge(a)
+			al.live = slices.DeleteFunc(al.live, func(other *allocation) bool { return other == alloc })
+			al.recordEnd(alloc)
 		}
 	}
-	for range x.live {
-		<-x.over
+	for range al.live {
+		<-al.finished
 	}
-	return x.policy.Stopped()
+	return al.policy.Stopped()
 }
 
-// tell gives the user a notice, unless it is a recent one.
-func (x *allocator) tell(level slog.Level, format string, args ...any) {
+// notifyOnce gives the user a notice, unless it is a recent one.
+func (al *allocator) notifyOnce(level slog.Level, format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
-	maps.DeleteFunc(x.told, func(_ string, at time.Time) bool { return time.Since(at) > repeatAfter })
-	if x.told[text].IsZero() {
-		x.told[text] = time.Now()
-		x.notify(Notice{Level: level, Text: text})
+	maps.DeleteFunc(al.notifiedAt, func(_ string, at time.Time) bool { return time.Since(at) > repeatAfter })
+	if al.notifiedAt[text].IsZero() {
+		al.notifiedAt[text] = time.Now()
+		al.notify(Notice{Level: level, Text: text})
 	}
 }
 
 // plan measures the waiting work, and then submits or withdraws allocations as the policy decides.
-func (x *allocator) plan() {
-	x.forgetPardoned()
+func (al *allocator) plan() {
+	al.forgetPardoned()
 	// No notice here: the renewal of the token reports a farm that stays away.
-	if err := x.measure(); err != nil {
-		x.needed, x.forLoops = 0, 0
+	if err := al.measureDemand(); err != nil {
+		al.needed, al.forLoops = 0, 0
 	}
-	count := slurm.Count{Needed: x.needed, ForLoops: x.forLoops, Live: len(x.live)}
+	count := slurm.Count{Needed: al.needed, ForLoops: al.forLoops, Live: len(al.live)}
 	var pending []*allocation
-	for _, a := range x.live {
-		x.recordAccepted(a)
-		if !a.joined {
+	for _, alloc := range al.live {
+		al.recordAccepted(alloc)
+		if !alloc.joined {
 			count.Coming++
 		}
-		if a.Node() == "" { // Slurm has not granted it yet
-			pending = append(pending, a)
+		if alloc.Node() == "" { // Slurm has not granted it yet
+			pending = append(pending, alloc)
 		}
 	}
-	switch x.policy.Decide(count, time.Now()) {
+	switch al.policy.Decide(count, time.Now()) {
 	case slurm.SubmitOne:
-		x.submit()
+		al.submit()
 	case slurm.WithdrawPending:
-		for _, a := range pending {
-			a.withdraw()
+		for _, alloc := range pending {
+			alloc.withdraw()
 		}
 	}
-	if err := x.policy.Stopped(); err != nil && len(x.live) > len(pending) && x.draining.Err() == nil {
-		x.tell(slog.LevelWarn, "farm asks Slurm for no further allocation: %v", err)
+	// Without a granted allocation, run soon returns the reason for the stop.
+	hasGranted := len(al.live) > len(pending)
+	if err := al.policy.Stopped(); err != nil && hasGranted && al.draining.Err() == nil {
+		al.notifyOnce(slog.LevelWarn, "farm asks Slurm for no further allocation: %v", err)
 	}
-	x.explain(pending)
+	al.explainPending(pending)
 }
 
-func (x *allocator) recordAccepted(a *allocation) {
-	if a.ID() != "" { // Slurm has queued it
-		x.policy.Accepted()
-		x.recordReady()
+// recordAccepted tells the policy and AwaitAccepted if Slurm has queued the allocation.
+func (al *allocator) recordAccepted(alloc *allocation) {
+	if alloc.ID() != "" {
+		al.policy.Accepted()
+		al.recordReady()
 	}
 }
 
-// measure sets the number of further workers that the work needs.
-func (x *allocator) measure() error {
-	ctx, cancel := context.WithTimeout(x.draining, callTimeout)
+// measureDemand sets the number of further workers that the work needs. On the way, it learns of
+// new workers and looks for broken machines.
+func (al *allocator) measureDemand() error {
+	ctx, cancel := context.WithTimeout(al.draining, callTimeout)
 	defer cancel()
-	if err := x.learnWorkers(ctx); err != nil {
+	if err := al.learnWorkers(ctx); err != nil {
 		return err
 	}
-	if x.cfg.Slurm.Job != "" {
-		return x.measureJob(ctx)
+	if al.cfg.Slurm.Job != "" {
+		return al.measureJobDemand(ctx)
 	}
-	x.followFailingJobs(ctx)
-	demand, err := slurm.Measure(ctx, x.farm, &x.shape)
-	x.recordDemand(demand)
+	al.followFailingJobs(ctx)
+	demand, err := slurm.Measure(ctx, al.client, &al.shape)
+	al.recordDemand(demand)
 	// Misfit is a need of waiting tasks that no worker of this fleet can meet.
 	if demand.Misfit != "" {
-		x.tell(slog.LevelWarn, "some tasks get no allocation, because they need a worker with %s", demand.Misfit)
+		al.notifyOnce(slog.LevelWarn, "some tasks get no allocation, because they need a worker with %s", demand.Misfit)
 	}
 	return err
 }
 
-func (x *allocator) measureJob(ctx context.Context) error {
-	j, err := x.farm.InspectJob(ctx, x.cfg.Slurm.Job)
+// measureJobDemand is measureDemand for a fleet that serves one job. It ends the fleet if that job
+// can run neither in the allocations nor elsewhere.
+func (al *allocator) measureJobDemand(ctx context.Context) error {
+	job, err := al.client.InspectJob(ctx, al.cfg.Slurm.Job)
 	if err != nil {
 		return err
 	}
-	if x.cfg.Slurm.OneAttempt {
-		x.judgeMachines()
+	if al.cfg.Slurm.OneAttempt {
+		al.judgeMachines()
 	} else {
-		x.leaveBroken(ctx, j)
+		al.avoidBrokenMachines(ctx, job)
 	}
-	demand, err := slurm.MeasureJob(ctx, x.farm, &x.shape, j, x.cfg.Slurm.Inputs)
-	x.recordDemand(demand)
-	if demand.Misfit != "" && j.Running == 0 {
-		x.policy.Stop(fmt.Errorf("the job does not fit its allocations: it needs a worker with %s", demand.Misfit))
-		x.drain()
+	demand, err := slurm.MeasureJob(ctx, al.client, &al.shape, job, al.cfg.Slurm.Inputs)
+	al.recordDemand(demand)
+	if demand.Misfit != "" && job.Running == 0 {
+		al.policy.Stop(fmt.Errorf("the job does not fit its allocations: it needs a worker with %s", demand.Misfit))
+		al.drain()
 	}
 	return err
 }
 
-func (x *allocator) recordDemand(d slurm.Demand) {
-	x.needed, x.forLoops = d.Workers, d.ForLoops
+func (al *allocator) recordDemand(d slurm.Demand) {
+	al.needed, al.forLoops = d.Workers, d.ForLoops
 	if d.Unasked != "" {
-		x.tell(slog.LevelWarn, "the options of --slurm ask for too little, unless the cluster gives more: the work needs %s", d.Unasked)
+		al.notifyOnce(slog.LevelWarn, "the options of --slurm ask for too little, unless the cluster gives more: the work needs %s", d.Unasked)
 	}
 }
 
-// learnWorkers looks at the workers that have just connected.
-func (x *allocator) learnWorkers(ctx context.Context) error {
-	isNew := func(a *allocation) bool { return a.ready.Load() && !a.joined }
-	if !slices.ContainsFunc(x.live, isNew) {
+// learnWorkers marks the allocations whose workers have just joined the farm, and learns from these
+// workers what an allocation offers.
+func (al *allocator) learnWorkers(ctx context.Context) error {
+	isNew := func(alloc *allocation) bool { return alloc.ready.Load() && !alloc.joined }
+	if !slices.ContainsFunc(al.live, isNew) {
 		return nil
 	}
-	status, err := x.farm.PeekStatus(ctx, false)
+	status, err := leaderStatus(ctx, al.client)
 	if err != nil {
 		return err
 	}
 	for _, w := range status.Workers {
-		if a := x.allocationOf(w.ID); a != nil && isNew(a) && w.Offers.CPUs > 0 {
-			a.joined, a.ends = true, w.Ends
-			x.lengths.Learn(a.length)
-			x.shape.Learn(w, time.Now())
+		hasOffers := w.Offers.CPUs > 0
+		if alloc := al.allocationOf(w.ID); alloc != nil && isNew(alloc) && hasOffers {
+			alloc.joined, alloc.ends = true, w.Ends
+			al.lengths.Learn(alloc.length)
+			al.shape.Learn(w, time.Now())
 		}
 	}
 	return nil
 }
 
 // allocationOf returns the live allocation of a worker, or nil.
-func (x *allocator) allocationOf(worker string) *allocation {
-	if i := slices.IndexFunc(x.live, func(a *allocation) bool { return a.worker() == worker }); i >= 0 {
-		return x.live[i]
+func (al *allocator) allocationOf(worker string) *allocation {
+	if i := slices.IndexFunc(al.live, func(alloc *allocation) bool { return alloc.worker() == worker }); i >= 0 {
+		return al.live[i]
 	}
 	return nil
 }
 
-func (x *allocator) submit() {
+func (al *allocator) submit() {
 	now := time.Now()
-	avoided := x.policy.Avoided(now)
-	job, err := slurm.Submit(x.cfg.Slurm.submitted(), avoided)
+	avoided := al.policy.Avoided(now)
+	submission, err := slurm.Submit(al.cfg.Slurm.sallocOptions(), avoided)
 	if err != nil {
-		x.recordRefusal(err)
+		al.recordRefusal(err)
 		return
 	}
-	ctx, withdraw := context.WithCancel(x.draining)
-	a := &allocation{Allocation: job, submitted: now, excludes: len(avoided) > 0, withdraw: withdraw}
-	x.live = append(x.live, a)
+	ctx, withdraw := context.WithCancel(al.draining)
+	alloc := &allocation{Allocation: submission, submitted: now, excludes: len(avoided) > 0, withdraw: withdraw}
+	al.live = append(al.live, alloc)
 	go func() {
 		defer withdraw()
-		x.serve(ctx, a)
-		x.over <- a
+		al.runAllocation(ctx, alloc)
+		al.finished <- alloc
 	}()
 }
 
-func (x *allocator) recordRefusal(err error) {
-	x.policy.Refused(err, time.Now())
-	if x.policy.Stopped() == nil {
-		x.tell(slog.LevelWarn, "Slurm has not granted an allocation, and farm will ask again: %v", err)
+func (al *allocator) recordRefusal(err error) {
+	al.policy.Refused(err, time.Now())
+	if al.policy.Stopped() == nil {
+		al.notifyOnce(slog.LevelWarn, "Slurm has not granted an allocation, and farm will ask again: %v", err)
 	}
 }
 
-// judge tells the policy how an allocation has ended.
-func (x *allocator) judge(a *allocation) {
-	x.recordAccepted(a)
-	// outlasting is an error if a task needs more time than any allocation has.
-	outlasting := x.lengths.Judge(a.yield, slurm.Life{Length: a.length, Ready: a.readyAt, End: cmp.Or(a.ends, a.limits.End), Revoked: a.revoked})
-	isOwn := x.cfg.Slurm.OneAttempt
+// recordEnd tells the policy how an allocation has ended.
+func (al *allocator) recordEnd(alloc *allocation) {
+	al.recordAccepted(alloc)
+	life := slurm.Life{Length: alloc.length, Ready: alloc.readyAt, End: cmp.Or(alloc.ends, alloc.limits.End), Revoked: alloc.revoked}
+	tooShortErr := al.lengths.Judge(alloc.yield, life) // a task needs more time than any allocation has
+	endedByFarm := al.draining.Err() != nil || alloc.dismissed || alloc.drained ||
+		errors.Is(alloc.err, context.Canceled) || errors.Is(alloc.err, errShunned)
+	if endedByFarm { // that says nothing about the use of the allocation
+		return
+	}
+	neverGranted := alloc.Node() == ""
+	// With OneAttempt, the live allocations take no further input.
+	noOtherTakesWork := len(al.live) == 0 || al.cfg.Slurm.OneAttempt
 	switch {
-	// Farm itself has ended the allocation, which says nothing about its use.
-	case x.draining.Err() != nil, errors.Is(a.err, context.Canceled), errors.Is(a.err, errShunned), a.dismissed, a.drained:
-	case errors.Is(a.err, slurm.ErrSeveralNodes):
-		x.policy.Stop(a.err)
-	// Slurm has granted nothing, perhaps because only the excluded machines fit.
-	case a.Node() == "" && a.excludes && (len(x.live) == 0 || isOwn):
-		// With OneAttempt, the live allocations take no further input.
-		x.policy.AvoidNone()
-	case a.Node() == "", errors.Is(a.err, slurm.ErrUnclaimed):
-		x.recordRefusal(a.err)
-	case outlasting != nil:
-		x.policy.Stop(outlasting)
-	case a.yield.Finished, a.yield.Began && a.err == nil:
-		x.policy.Useful()
-		if a.err != nil {
-			x.tell(slog.LevelWarn, "%s: allocation %s has lost its worker: %v", a.Node(), a.ID(), a.err)
+	case errors.Is(alloc.err, slurm.ErrSeveralNodes):
+		al.policy.Stop(alloc.err)
+	case neverGranted && alloc.excludes && noOtherTakesWork:
+		// Perhaps only the excluded machines fit the options.
+		al.policy.AvoidNone()
+	case neverGranted, errors.Is(alloc.err, slurm.ErrUnclaimed):
+		al.recordRefusal(alloc.err)
+	case tooShortErr != nil:
+		al.policy.Stop(tooShortErr)
+	case alloc.yield.Finished, alloc.yield.Began && alloc.err == nil:
+		al.policy.Useful()
+		if alloc.err != nil {
+			al.notifyOnce(slog.LevelWarn, "%s: allocation %s has lost its worker: %v", alloc.Node(), alloc.ID(), alloc.err)
 		}
-	case a.err != nil:
-		x.recordUseless(a, a.err)
-	// The worker has stayed idle although tasks wait.
-	case x.needed > 0 && !a.revoked:
-		x.recordUseless(a, errors.New(`its worker could run none of the waiting tasks; "farm status" shows their needs`))
-	case x.forLoops > 0 && !a.revoked:
+	case alloc.err != nil:
+		al.recordUseless(alloc, alloc.err)
+	case al.needed > 0 && !alloc.revoked:
+		// The worker has stayed idle although tasks wait.
+		al.recordUseless(alloc, errors.New(`its worker could run none of the waiting tasks; "farm status" shows their needs`))
+	case al.forLoops > 0 && !alloc.revoked:
 		// The loops have not used the worker, so pause the allocations for them.
-		x.policy.Spare(time.Now())
+		al.policy.Spare(time.Now())
 	}
 }
 
-func (x *allocator) recordUseless(a *allocation, reason error) {
-	x.tell(slog.LevelWarn, "%s: allocation %s has finished no task: %v", a.Node(), a.ID(), reason)
-	x.policy.Useless(fmt.Errorf("on %s: %w", a.Node(), reason), a.submitted, time.Now())
-	mayBeKilled := a.yield.Began || a.revoked // by a task or by a preemption
-	if !mayBeKilled || a.overdue.Load() {
-		x.policy.Avoid(a.Node(), time.Now())
+// recordUseless records an allocation that has finished no task. Later submissions exclude its
+// machine, unless something else may have killed the worker.
+func (al *allocator) recordUseless(alloc *allocation, reason error) {
+	al.notifyOnce(slog.LevelWarn, "%s: allocation %s has finished no task: %v", alloc.Node(), alloc.ID(), reason)
+	al.policy.Useless(fmt.Errorf("on %s: %w", alloc.Node(), reason), alloc.submitted, time.Now())
+	mayBeKilled := alloc.yield.Began || alloc.revoked // by a task or by a preemption
+	if !mayBeKilled || alloc.overdue.Load() {
+		al.policy.Avoid(alloc.Node(), time.Now())
 	}
 }
 
-// explain finds out why the oldest pending allocation waits.
-func (x *allocator) explain(pending []*allocation) {
+// explainPending asks Slurm now and then why the oldest pending allocation waits, and tells the
+// user. If the exclusions of farm may be the cause, it withdraws the allocations that have them.
+func (al *allocator) explainPending(pending []*allocation) {
 	if len(pending) == 0 {
-		x.reason.Store("")
+		al.pendingReason.Store("")
 		return
 	}
-	a := pending[0]
-	age := time.Since(a.submitted)
-	if a.ID() == "" || age < firstReasonPause || time.Since(x.askedAt) < min(max(age/2, firstReasonPause), longestReasonPause) {
+	alloc := pending[0]
+	age := time.Since(alloc.submitted)
+	pause := min(max(age/2, firstReasonPause), longestReasonPause)
+	if alloc.ID() == "" || age < firstReasonPause || time.Since(al.reasonAskedAt) < pause {
 		return
 	}
-	reason := slurm.Reason(x.draining, a.ID())
-	x.askedAt = time.Now()
-	x.reason.Store(reason)
+	reason := slurm.Reason(al.draining, alloc.ID())
+	al.reasonAskedAt = time.Now()
+	al.pendingReason.Store(reason)
 	switch {
-	case slurm.IsLasting(reason) && a.excludes: // the exclusions may be why the job can never start
-		x.policy.AvoidNone()
-		for _, o := range pending {
-			if o.excludes {
-				o.withdraw()
+	case slurm.IsLasting(reason) && alloc.excludes: // the exclusions may be why the job can never start
+		al.policy.AvoidNone()
+		for _, other := range pending {
+			if other.excludes {
+				other.withdraw()
 			}
 		}
 	case slurm.IsLasting(reason):
-		x.tell(slog.LevelWarn, "Slurm may never start allocation %s (%s): compare the options of --slurm with the limits of the cluster", a.ID(), reason)
-	case reason != "" && len(pending) == len(x.live):
-		x.tell(slog.LevelInfo, "allocation %s waits in the queue of Slurm (%s)", a.ID(), reason)
+		al.notifyOnce(slog.LevelWarn, "Slurm may never start allocation %s (%s): compare the options of --slurm with the limits of the cluster", alloc.ID(), reason)
+	case reason != "" && len(pending) == len(al.live): // no allocation runs
+		al.notifyOnce(slog.LevelInfo, "allocation %s waits in the queue of Slurm (%s)", alloc.ID(), reason)
 	}
 }
 
@@ -361,6 +395,6 @@ func (f *Fleet) AwaitAccepted(ctx context.Context) error {
 
 // PendingReason returns Slurm's reason why the oldest pending allocation waits, or "".
 func (f *Fleet) PendingReason() string {
-	reason, _ := f.reason.Load().(string)
+	reason, _ := f.pendingReason.Load().(string)
 	return reason
 }

@@ -10,8 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// BatchMode does not reach the ssh that connects to a jump host. Without a terminal, that ssh
-// answers each question for a password with an empty one, which counts as a failed login. The
+// This file keeps ssh from sending passwords, because failed logins can lock the account. The
+// option BatchMode does not reach the ssh that connects to a jump host. Without a terminal, that
+// ssh answers each question for a password with an empty one, which counts as a failed login. The
 // environment does reach it, also through several hops and through a ProxyCommand. So SSH_ASKPASS
 // names this executable, which ends the asking ssh before it can answer.
 
@@ -22,14 +23,16 @@ const askpassVariable = "FARM_SSH_ASKPASS"
 // ssh tries its next key or gives up.
 var localQuestions = []string{"Enter passphrase for", "Enter PIN for", "(yes/no", "Please type 'yes'"}
 
-// init takes over a process that ssh has started in order to ask the user.
+// init takes over a process that ssh has started in order to ask the user. ssh passes the question
+// as the only argument, and takes the exit code 1 for a refusal to answer.
 func init() {
 	if len(os.Args) != 2 || os.Args[0] != os.Getenv(askpassVariable) {
 		return
 	}
 	question := os.Args[1]
 	isNoInput := os.Getenv("SSH_ASKPASS_PROMPT") != "" // a notice, or a request for a confirmation
-	if !isNoInput && !slices.ContainsFunc(localQuestions, func(part string) bool { return strings.Contains(question, part) }) {
+	isLocal := slices.ContainsFunc(localQuestions, func(part string) bool { return strings.Contains(question, part) })
+	if !isNoInput && !isLocal {
 		fmt.Fprintf(os.Stderr, "Permission denied (a jump host asks %.100q).\n", strings.TrimSpace(question))
 		killAsker()
 	}
@@ -40,9 +43,9 @@ func init() {
 // its session, and stays.
 func killAsker() {
 	parent := os.Getppid()
-	own, ownErr := unix.Getsid(0)
-	other, otherErr := unix.Getsid(parent)
-	if errors.Join(ownErr, otherErr) == nil && own == other {
+	session, sessionErr := unix.Getsid(0)
+	parentSession, parentErr := unix.Getsid(parent)
+	if errors.Join(sessionErr, parentErr) == nil && session == parentSession {
 		_ = unix.Kill(parent, unix.SIGKILL) // ssh may have ended
 	}
 }

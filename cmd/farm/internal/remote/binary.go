@@ -17,14 +17,19 @@ import (
 	"farm/cmd/farm/internal/remote/tunnel"
 )
 
+// This file has the binary that hosts receive, and the shell script that each login runs. The
+// script prints a greeting, which describes the host and says whether it has the binary. This
+// process, the client, answers with steps, one on each line, until the script has installed or
+// started the binary.
+
 // binary is the executable of this process. Its file stays open, so an upgrade of farm does not
 // change it.
 type binary struct {
 	file   *os.File
 	size   int64
-	name   string // on hosts; it contains a hash of the content
-	glibc  glibc  // the version that it needs
-	packed func() []byte
+	name   string        // on hosts; it contains a hash of the content
+	glibc  glibc         // the version that it needs
+	packed func() []byte // returns the result of pack, which it calls only once
 }
 
 func openBinary(path string) (*binary, error) {
@@ -54,8 +59,8 @@ func (b *binary) pack() []byte {
 	return packed.Bytes()
 }
 
-// contentFor returns the step that installs the binary on a host, and the bytes that follow it. It
-// waits for their compression until ctx ends.
+// contentFor returns the step that installs the binary on a host, and the bytes that follow that
+// step. These are compressed if the host has gzip, unless the compression fails or ctx ends first.
 func (b *binary) contentFor(ctx context.Context, g greeting) (step string, content *io.SectionReader) {
 	if g.hasGzip {
 		done := make(chan []byte, 1)
@@ -134,17 +139,20 @@ type greeting struct {
 // architectures has the names of Go for the answers of "uname -m" that differ from them.
 var architectures = map[string]string{"x86_64": "amd64", "aarch64": "arm64"}
 
+// parseGreeting parses a line such as "farm-host present Linux x86_64 gzip glibc 2.36". The last
+// two words can be missing.
 func parseGreeting(line string) (g greeting, ok bool) {
 	words := strings.Fields(line)
 	if len(words) < 5 || words[0] != greetingWord {
 		return g, false
 	}
-	arch, renamed := architectures[words[3]]
+	state, system, machine, tool, library := words[1], words[2], words[3], words[4], words[5:]
+	arch, renamed := architectures[machine]
 	if !renamed {
-		arch = words[3]
+		arch = machine
 	}
-	g = greeting{hasBinary: words[1] == "present", platform: strings.ToLower(words[2]) + "/" + arch, hasGzip: words[4] == "gzip"}
-	if library := words[5:]; len(library) == 2 && library[0] == "glibc" {
+	g = greeting{hasBinary: state == "present", platform: strings.ToLower(system) + "/" + arch, hasGzip: tool == "gzip"}
+	if len(library) == 2 && library[0] == "glibc" {
 		g.glibc = parseGlibc(library[1])
 	}
 	return g, true
@@ -152,8 +160,8 @@ func parseGreeting(line string) (g greeting, ok bool) {
 
 // check returns an error if a host cannot run the binary.
 func (b *binary) check(g greeting) error {
-	if own := runtime.GOOS + "/" + runtime.GOARCH; g.platform != own {
-		return fmt.Errorf("it is a %.40s machine, but this farm binary is for %s", g.platform, own)
+	if platform := runtime.GOOS + "/" + runtime.GOARCH; g.platform != platform {
+		return fmt.Errorf("it is a %.40s machine, but this farm binary is for %s", g.platform, platform)
 	}
 	if g.glibc != nil && g.glibc.before(b.glibc) {
 		return fmt.Errorf("it has glibc %v, but this farm binary needs %v; %s builds one that needs none", g.glibc, b.glibc, staticBuild)

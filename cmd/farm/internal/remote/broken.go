@@ -11,6 +11,11 @@ import (
 	"farm/tasks"
 )
 
+// This file finds the machines on which a job only fails although it succeeds elsewhere, and ends
+// the allocations there. The allocator shuns such a machine: it excludes the machine from
+// submissions, and starts no further worker on it. suspect.go covers a job that has succeeded
+// nowhere yet.
+
 const (
 	// attemptWindow is the time for which the allocator looks back at the attempts of the farm.
 	attemptWindow = 30 * time.Second
@@ -23,72 +28,74 @@ const (
 
 // failingJob is what the allocator remembers about a job that may have met a broken machine.
 type failingJob struct {
-	hasDoubted bool   // a machine has been suspected; that happens once for each job
-	doubted    string // the suspected machine, or "" once the doubt has ended
+	hasSuspected bool   // a machine has been suspected; that happens once for each job
+	suspect      string // the suspected machine, or "" once the suspicion has ended
 }
 
-// leaveBroken stops using the machines on which a job has failures but no success. Such a machine
-// is broken if the job succeeds elsewhere. It is only doubted (suspected) if the job has no result
-// at all, because the job itself may be at fault.
-func (x *allocator) leaveBroken(ctx context.Context, j *tasks.Job) {
-	if x.failing[j.ID] == nil {
-		x.failing[j.ID] = &failingJob{}
+// avoidBrokenMachines stops using the machines on which a job has failures but no success. Such a
+// machine is broken if the job succeeds elsewhere. It is only suspected if the job has no result at
+// all, because the job itself may be at fault.
+func (al *allocator) avoidBrokenMachines(ctx context.Context, job *tasks.Job) {
+	if al.failing[job.ID] == nil {
+		al.failing[job.ID] = &failingJob{}
 	}
-	x.findBroken(ctx, j)
-	x.dismissBroken(ctx, j)
-	x.findDoubted(ctx, j)
-	x.followDoubt(ctx, j)
+	al.findBroken(ctx, job)
+	al.dismissBroken(ctx, job)
+	al.findSuspect(ctx, job)
+	al.updateSuspicion(ctx, job)
 }
 
-// followFailingJobs calls leaveBroken for each job that has recently failed in an allocation. It
-// serves a fleet that takes all work, instead of one job.
-func (x *allocator) followFailingJobs(ctx context.Context) {
-	for _, span := range x.recentAttempts(ctx) {
-		isNew := span.Job != "" && x.failing[span.Job] == nil
+// followFailingJobs calls avoidBrokenMachines for each job that has recently failed in an
+// allocation. It serves a fleet that takes all work, instead of one job.
+func (al *allocator) followFailingJobs(ctx context.Context) {
+	for _, span := range al.recentAttempts(ctx) {
+		isNew := span.Job != "" && al.failing[span.Job] == nil
 		// Cause is set if the attempt has failed, was lost, or needed a rerun.
-		if isNew && span.Cause != "" && len(x.failing) < maxFailingJobs {
-			x.failing[span.Job] = &failingJob{}
+		if isNew && span.Cause != "" && len(al.failing) < maxFailingJobs {
+			al.failing[span.Job] = &failingJob{}
 		}
 	}
-	for id, state := range x.failing {
-		j, err := x.farm.InspectJob(ctx, id)
+	for id, state := range al.failing {
+		job, err := al.client.InspectJob(ctx, id)
+		onlyFailsIn := func(alloc *allocation) bool { return onlyFails(job, alloc) }
 		switch {
 		case errors.Is(err, tasks.ErrNotFound):
-			x.forgetJob(ctx, &tasks.Job{ID: id})
-		case err != nil: // the next plan asks again
-		case !j.Finished.IsZero():
-			x.forgetJob(ctx, j)
-		case state.hasDoubted, slices.ContainsFunc(x.live, func(a *allocation) bool { return onlyFails(j, a) }):
-			x.leaveBroken(ctx, j)
+			al.forgetJob(ctx, &tasks.Job{ID: id})
+		case err != nil:
+			continue // the next plan asks again
+		case !job.Finished.IsZero():
+			al.forgetJob(ctx, job)
+		case state.hasSuspected, slices.ContainsFunc(al.live, onlyFailsIn):
+			al.avoidBrokenMachines(ctx, job)
 		default:
-			delete(x.failing, id)
+			delete(al.failing, id)
 		}
 	}
 }
 
 // forgetJob stops following a job that has ended. A job without any result proves nothing against
-// its doubted machine.
-func (x *allocator) forgetJob(ctx context.Context, j *tasks.Job) {
-	state := x.failing[j.ID]
-	if state.doubted != "" && (j.Computed() == 0 || x.hasResultsOn(j, state.doubted)) {
-		x.endDoubt(ctx, state)
+// its suspected machine.
+func (al *allocator) forgetJob(ctx context.Context, job *tasks.Job) {
+	state := al.failing[job.ID]
+	if state.suspect != "" && (job.Computed() == 0 || al.hasResultsOn(job, state.suspect)) {
+		al.endSuspicion(ctx, state)
 	}
-	delete(x.failing, j.ID)
+	delete(al.failing, job.ID)
 }
 
 // recentAttempts returns the recent attempts in the live allocations. After an error it returns
 // none, and the next plan asks again.
-func (x *allocator) recentAttempts(ctx context.Context) []tasks.AttemptSpan {
+func (al *allocator) recentAttempts(ctx context.Context) []tasks.AttemptSpan {
 	workers := map[string]bool{}
-	for _, a := range x.live {
-		if a.ready.Load() {
-			workers[a.worker()] = true
+	for _, alloc := range al.live {
+		if alloc.ready.Load() {
+			workers[alloc.worker()] = true
 		}
 	}
 	if len(workers) == 0 {
 		return nil
 	}
-	timeline, err := x.farm.Attempts(ctx, tasks.AttemptFilter{Job: x.cfg.Slurm.Job, Window: attemptWindow, Limit: maxAttempts})
+	timeline, err := al.client.Attempts(ctx, tasks.AttemptFilter{Job: al.cfg.Slurm.Job, Window: attemptWindow, Limit: maxAttempts})
 	if err != nil {
 		return nil
 	}
@@ -96,67 +103,68 @@ func (x *allocator) recentAttempts(ctx context.Context) []tasks.AttemptSpan {
 }
 
 // onlyFails reports whether a job has had failures but no success in an allocation.
-func onlyFails(j *tasks.Job, a *allocation) bool {
-	return slices.ContainsFunc(j.Workers(), func(w tasks.JobWorker) bool { return w.ID == a.worker() && w.Failures > 0 && w.Done == 0 })
+func onlyFails(job *tasks.Job, alloc *allocation) bool {
+	return slices.ContainsFunc(job.Workers(), func(w tasks.JobWorker) bool { return w.ID == alloc.worker() && w.Failures > 0 && w.Done == 0 })
 }
 
-// nameOf returns the words for a job in a notice.
-func (x *allocator) nameOf(j *tasks.Job) string {
-	if j.ID == x.cfg.Slurm.Job {
+// jobTitle returns the words for a job in a notice.
+func (al *allocator) jobTitle(job *tasks.Job) string {
+	if job.ID == al.cfg.Slurm.Job {
 		return "the job"
 	}
-	return "job " + j.ID
+	return "job " + job.ID
 }
 
-// findBroken avoids the machines on which an allocation stands idle because the job only fails
-// there.
-func (x *allocator) findBroken(ctx context.Context, j *tasks.Job) {
+// findBroken shuns the machines on which an allocation stands idle because the job only fails
+// there. It does so only if the job has succeeded elsewhere and needs further workers.
+func (al *allocator) findBroken(ctx context.Context, job *tasks.Job) {
 	// Without exclusions, only the idle allocation keeps a new worker off that machine.
-	if !x.cfg.Slurm.Options.CanExclude() {
+	if !al.cfg.Slurm.Options.CanExclude() {
 		return
 	}
-	isSuspect := func(a *allocation) bool { return a != nil && !a.dismissed && onlyFails(j, a) }
-	if j.Computed() == 0 || x.needed == 0 || !slices.ContainsFunc(x.live, isSuspect) {
+	isFailing := func(alloc *allocation) bool { return alloc != nil && !alloc.dismissed && onlyFails(job, alloc) }
+	if job.Computed() == 0 || al.needed == 0 || !slices.ContainsFunc(al.live, isFailing) {
 		return
 	}
-	status, err := x.farm.PeekStatus(ctx, false)
+	status, err := leaderStatus(ctx, al.client)
 	if err != nil {
 		return
 	}
 	for _, w := range status.Workers {
 		// After failures, the scheduler gives a worker a cooldown for one job (Rests), or
 		// quarantines it (SetAside).
-		isCooling := slices.ContainsFunc(j.Workers(), func(o tasks.JobWorker) bool { return o.ID == w.ID && o.Rests })
+		isCooling := slices.ContainsFunc(job.Workers(), func(o tasks.JobWorker) bool { return o.ID == w.ID && o.Rests })
 		getsNoInputs := isCooling || len(w.SetAside) > 0
-		if a := x.allocationOf(w.ID); isSuspect(a) && getsNoInputs && !hasWork(status, w.ID) {
-			x.shun(a.Node())
-			x.broken = append(x.broken, a.Node())
-			x.tell(slog.LevelWarn, "%s: %s only fails there, so farm asks Slurm for another machine", a.Node(), x.nameOf(j))
+		if alloc := al.allocationOf(w.ID); isFailing(alloc) && getsNoInputs && !hasWork(status, w.ID) {
+			al.shun(alloc.Node())
+			al.broken = append(al.broken, alloc.Node())
+			al.notifyOnce(slog.LevelWarn, "%s: %s only fails there, so farm asks Slurm for another machine", alloc.Node(), al.jobTitle(job))
 		}
 	}
 }
 
 // dismissBroken ends the allocations on broken machines in which the job only fails, or whose
 // workers are not ready yet.
-func (x *allocator) dismissBroken(ctx context.Context, j *tasks.Job) {
-	for _, a := range x.live {
+func (al *allocator) dismissBroken(ctx context.Context, job *tasks.Job) {
+	for _, alloc := range al.live {
+		if alloc.dismissed || !slices.Contains(al.broken, alloc.Node()) {
+			continue
+		}
 		switch {
-		case a.dismissed, !slices.Contains(x.broken, a.Node()):
-			// Already ended, or on a healthy machine.
-		case x.cfg.Slurm.Job == "" && onlyFails(j, a):
+		case al.cfg.Slurm.Job == "" && onlyFails(job, alloc):
 			// A fleet for all work: the attempts of other jobs must not be cut short.
-			x.retire(ctx, a)
-		case !a.ready.Load(), onlyFails(j, a):
-			x.dismiss(ctx, a)
+			al.retire(ctx, alloc)
+		case !alloc.ready.Load(), onlyFails(job, alloc):
+			al.dismiss(ctx, alloc)
 		}
 	}
 }
 
 // dismiss ends a granted allocation, without counting it as useless.
-func (x *allocator) dismiss(ctx context.Context, a *allocation) {
-	if a.ready.Load() {
-		a.dismissed = x.farm.StopWorker(ctx, a.worker()) == nil
+func (al *allocator) dismiss(ctx context.Context, alloc *allocation) {
+	if alloc.ready.Load() {
+		alloc.dismissed = al.client.StopWorker(ctx, alloc.worker()) == nil
 	} else {
-		a.dismissed = slurm.Cancel(a.ID()) == nil
+		alloc.dismissed = slurm.Cancel(alloc.ID()) == nil
 	}
 }

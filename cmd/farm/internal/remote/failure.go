@@ -45,9 +45,9 @@ func loginFailure(words string) error {
 	said := func(phrase string) bool { return strings.Contains(words, phrase) }
 	switch {
 	case slices.ContainsFunc(refusals, said):
-		return &loginError{refused, words + " (farm cannot answer questions of ssh: it needs a known host, and a key or an open ControlMaster)"}
+		return &loginError{cause: refused, text: words + " (farm cannot answer questions of ssh: it needs a known host, and a key or an open ControlMaster)"}
 	case slices.ContainsFunc(closures, said):
-		return &loginError{turnedAway, words}
+		return &loginError{cause: turnedAway, text: words}
 	}
-	return &loginError{otherCause, words}
+	return &loginError{cause: otherCause, text: words}
 }

@@ -20,6 +20,11 @@ import (
 	"farm/tasks"
 )
 
+// This file has the Fleet, which is the set of workers that one command starts with --ssh or
+// --slurm. With --ssh, each host has a goroutine (host.run) that logs in, copies this binary if
+// necessary, and keeps a worker connected. With --slurm, an allocator asks Slurm for machines as
+// the work needs them.
+
 const (
 	// maxLogins limits the logins that begin within loginTime. By default, a jump host refuses some
 	// of more than ten.
@@ -41,15 +46,17 @@ type Config struct {
 	// NeedsSandbox refuses a host on which the sandbox does not work. Otherwise the worker of such
 	// a host runs the work of the client's token without the sandbox.
 	NeedsSandbox bool
-	NoSandbox    bool // the workers run the work of the client's token without the sandbox, and refuse all other programs and commands
+	// NoSandbox makes the workers run the work of the client's token without the sandbox, and
+	// refuse all other programs and commands.
+	NoSandbox bool
 	// Notify gets each notice, and Ready the line with which a new worker says that it is ready.
 	// Ready can be nil. The calls never overlap.
 	Notify func(Notice)
 	Ready  func(host, line string)
 }
 
-// way returns the name of the flag that starts the workers.
-func (c Config) way() string {
+// flagName returns the name of the flag that starts the workers.
+func (c Config) flagName() string {
 	if c.Slurm != nil {
 		return ViaSlurm
 	}
@@ -73,46 +80,47 @@ func (c Config) checkPrograms() error {
 // Fleet has one worker on each of some hosts, or in each of some allocations of Slurm. Create it
 // with Start.
 type Fleet struct {
-	cfg     Config
-	binary  *binary
-	token   *token
-	owner   *tasks.TokenInfo // of the client; nil in an open farm
-	nodes   *nodes
-	secrets []string      // flags that make a worker hide the client's credentials
-	logins  chan struct{} // has an element for each login that has just begun
+	cfg         Config
+	binary      *binary
+	token       *token
+	owner       *tasks.TokenInfo // of the client; nil in an open farm
+	nodes       *nodes
+	secretFlags []string      // flags that make a worker hide the client's credentials
+	loginSlots  chan struct{} // has an element for each login that has just begun
 
-	folders  folders       // the cache folders for the binary, which hosts can share
-	handOver time.Duration // time after which a stalled copy no longer holds up other hosts
+	folders       folders       // the cache folders for the binary, which hosts can share
+	handOverAfter time.Duration // time after which a stalled copy no longer holds up other hosts
 
-	// draining ends when the workers must take no more tasks, and ending when they must also return
-	// their attempts.
+	// The context draining is cancelled when the workers must take no more tasks. The context
+	// ending is cancelled when they must also return their attempts.
 	draining, ending context.Context
 	drain, end       context.CancelFunc
 
 	mu       sync.Mutex
 	expected map[string]bool // the hosts whose workers are being started or connected again
 
-	calls       sync.Mutex    // serializes the functions of cfg
-	progress    chan struct{} // gets an element when a suitable host accepts a login, or a piece of the binary
-	working     chan struct{} // closed when the first worker is ready, or Slurm has accepted the first allocation
-	recordReady func()        // closes working
-	settled     chan struct{} // closed when each host has had a ready worker, has ended, or is overdue
-	ended       chan struct{} // closed when no host has a worker any more
-	err         error         // why the fleet has failed; valid once ended is closed
-	reason      atomic.Value  // a string: Slurm's reason why the oldest allocation is pending
-	shunned     sync.Map      // the names of the machines on which no new worker may start
+	callbackMu    sync.Mutex    // serializes the calls of cfg.Notify and cfg.Ready
+	progress      chan struct{} // gets an element when a suitable host accepts a login, or a piece of the binary
+	working       chan struct{} // closed when the first worker is ready, or Slurm has accepted the first allocation
+	recordReady   func()        // closes working
+	settled       chan struct{} // closed when each host is settled: it has had a ready worker, has ended, or is overdue
+	ended         chan struct{} // closed when no host has a worker any more
+	err           error         // why the fleet has failed; valid once ended is closed
+	pendingReason atomic.Value  // a string: Slurm's reason why the oldest allocation is pending
+	shunned       sync.Map      // the names of the machines on which no new worker may start
 }
 
-// Start begins to start the workers. They run until Close, even if ctx ends.
+// Start starts the workers in the background. They run until Close, even if ctx ends.
 func Start(ctx context.Context, client *tasks.Client, cfg Config) (*Fleet, error) {
 	f, err := prepare(ctx, client, cfg)
 	if err != nil {
-		return nil, fmt.Errorf("--%s: %w", cfg.way(), err)
+		return nil, fmt.Errorf("--%s: %w", cfg.flagName(), err)
 	}
 	f.ending, f.end = context.WithCancel(context.WithoutCancel(ctx))
 	f.draining, f.drain = context.WithCancel(f.ending)
-	go f.token.keep(f.ending, func(err error) {
-		f.notify(Notice{Level: slog.LevelWarn, Text: fmt.Sprintf("the workers of --%s lose their access within %v, unless this passes: %v", cfg.way(), tasks.RenewedTokenLifetime, err)})
+	go f.token.keepRenewed(f.ending, func(err error) {
+		text := fmt.Sprintf("the workers of --%s lose their access within %v, unless this passes: %v", cfg.flagName(), tasks.RenewedTokenLifetime, err)
+		f.notify(Notice{Level: slog.LevelWarn, Text: text})
 	})
 	if cfg.Slurm != nil {
 		f.startAllocations()
@@ -128,9 +136,9 @@ func (f *Fleet) startHosts() {
 	var failures atomic.Int64
 	unsettled.Add(len(f.cfg.Hosts))
 	for _, name := range f.cfg.Hosts {
-		f.expect(name, true)
+		f.addExpected(name)
 		running.Go(func() {
-			if f.newHost(name, unsettled.Done).run() {
+			if failed := f.newHost(name, unsettled.Done).run(); failed {
 				failures.Add(1)
 			}
 		})
@@ -154,45 +162,55 @@ func prepare(ctx context.Context, client *tasks.Client, cfg Config) (*Fleet, err
 	if err := cfg.checkPrograms(); err != nil {
 		return nil, err
 	}
-	status, err := client.PeekStatus(ctx, false)
+	status, err := leaderStatus(ctx, client)
 	if err != nil {
 		return nil, err
 	}
 	f := newFleet(cfg)
-	f.owner, f.nodes = status.Security.Token, &nodes{client: client, members: status.Nodes}
-	f.secrets = secretFlags()
+	f.owner = status.Security.Token
+	f.nodes = &nodes{client: client, members: status.Nodes}
+	f.secretFlags = secretFlags()
 	if f.binary, err = openBinary("/proc/self/exe"); err != nil {
 		return nil, err
 	}
-	if f.token, err = createToken(ctx, client, cfg.way(), status.Security); err != nil {
+	if f.token, err = createToken(ctx, client, cfg.flagName(), status.Security); err != nil {
 		return nil, errors.Join(err, f.binary.file.Close())
 	}
 	return f, nil
 }
 
+// leaderStatus returns the status of the farm as its leader sees it.
+func leaderStatus(ctx context.Context, client *tasks.Client) (*tasks.Status, error) {
+	const stale = false
+	return client.PeekStatus(ctx, stale)
+}
+
 func newFleet(cfg Config) *Fleet {
-	f := &Fleet{cfg: cfg, logins: make(chan struct{}, maxLogins), handOver: handOverTime, expected: map[string]bool{},
-		progress: make(chan struct{}, 1), working: make(chan struct{}), settled: make(chan struct{}), ended: make(chan struct{})}
+	f := &Fleet{
+		cfg: cfg, handOverAfter: handOverTime, expected: map[string]bool{},
+		loginSlots: make(chan struct{}, maxLogins), progress: make(chan struct{}, 1),
+		working: make(chan struct{}), settled: make(chan struct{}), ended: make(chan struct{}),
+	}
 	f.recordReady = sync.OnceFunc(func() { close(f.working) })
 	return f
 }
 
 // workerArgs returns all flags of the worker with a name.
 func (f *Fleet) workerArgs(name string) []string {
-	own := []string{"--name=" + name, "--join=" + strings.Join(f.nodes.client.Addrs(), ","), "--log-format=text"}
+	args := []string{"--name=" + name, "--join=" + strings.Join(f.nodes.client.Addrs(), ","), "--log-format=text"}
 	if f.owner != nil && !f.cfg.NeedsSandbox {
-		own = append(own, "--sandbox-optional-for="+f.owner.ID)
+		args = append(args, "--sandbox-optional-for="+f.owner.ID)
 	}
 	if f.owner != nil && f.cfg.NoSandbox {
-		own = append(own, "--"+NoSandboxFlag+"="+f.owner.ID)
+		args = append(args, "--"+NoSandboxFlag+"="+f.owner.ID)
 	}
 	if f.UsesSlurm() && f.cfg.Slurm.Job != "" {
-		own = append(own, "--"+JobFlag+"="+f.cfg.Slurm.Job)
+		args = append(args, "--"+JobFlag+"="+f.cfg.Slurm.Job)
 	}
 	if f.UsesSlurm() && f.cfg.Slurm.OneAttempt {
-		own = append(own, "--"+OneAttemptFlag, "--slots=1")
+		args = append(args, "--"+OneAttemptFlag, "--slots=1")
 	}
-	return slices.Concat(own, f.secrets, f.cfg.Flags)
+	return slices.Concat(args, f.secretFlags, f.cfg.Flags)
 }
 
 // The hidden flags of the workers.
@@ -219,28 +237,28 @@ func secretFlags() (flags []string) {
 	return flags
 }
 
-// takeTurn waits until another login may begin. The caller must call release when the host has
-// answered.
-func (f *Fleet) takeTurn(ctx context.Context) (release func(), err error) {
+// acquireLoginSlot waits until another login may begin. The caller must call release when the host
+// has answered.
+func (f *Fleet) acquireLoginSlot(ctx context.Context) (release func(), err error) {
 	select {
-	case f.logins <- struct{}{}:
+	case f.loginSlots <- struct{}{}:
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	release = sync.OnceFunc(func() { <-f.logins })
+	release = sync.OnceFunc(func() { <-f.loginSlots })
 	time.AfterFunc(loginTime, release) // hosts that are down must not hold up the others
 	return release, nil
 }
 
 func (f *Fleet) notify(n Notice) {
-	f.calls.Lock()
-	defer f.calls.Unlock()
+	f.callbackMu.Lock()
+	defer f.callbackMu.Unlock()
 	f.cfg.Notify(n)
 }
 
-func (f *Fleet) ready(host, line string) {
-	f.calls.Lock()
-	defer f.calls.Unlock()
+func (f *Fleet) reportReady(host, line string) {
+	f.callbackMu.Lock()
+	defer f.callbackMu.Unlock()
 	if f.cfg.Ready != nil {
 		f.cfg.Ready(host, line)
 	}
@@ -258,8 +276,8 @@ func (f *Fleet) recordProgress() {
 }
 
 // Await waits until a worker is ready, and then briefly for the others. It fails if no host can
-// give one. For work that can begin elsewhere, it gives up without an error if the hosts stall
-// after a login.
+// give one. If the work can begin on other workers, Await gives up without an error when stallTime
+// has passed since the last login or progress of a copy.
 func (f *Fleet) Await(ctx context.Context, canBeginElsewhere bool) (gaveUp bool, err error) {
 	var stalled <-chan time.Time
 	for {
@@ -298,14 +316,16 @@ func (f *Fleet) awaitOthers(ctx context.Context) error {
 	}
 }
 
-func (f *Fleet) expect(host string, expected bool) {
+func (f *Fleet) addExpected(host string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if expected {
-		f.expected[host] = true
-	} else {
-		delete(f.expected, host)
-	}
+	f.expected[host] = true
+}
+
+func (f *Fleet) removeExpected(host string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	delete(f.expected, host)
 }
 
 // Expected returns the hosts whose workers the fleet is starting or connecting again, in
@@ -330,7 +350,7 @@ func (f *Fleet) Err() error { return f.err }
 func (f *Fleet) UsesSlurm() bool { return f != nil && f.cfg.Slurm != nil }
 
 // Flag returns the flag that has started the fleet.
-func (f *Fleet) Flag() string { return "--" + f.cfg.way() }
+func (f *Fleet) Flag() string { return "--" + f.cfg.flagName() }
 
 // Close makes the workers return their attempts and end, and revokes their token.
 func (f *Fleet) Close() {

@@ -15,6 +15,14 @@ import (
 	"farm/cmd/farm/internal/remote/tunnel"
 )
 
+// This file keeps the worker on one machine connected. A login is one process of ssh, or of srun in
+// an allocation of Slurm. It runs a script, which first prints a greeting that describes the host.
+// A session is a login that goes on to carry the tunnel of the worker. With ssh, the worker
+// outlives a broken session, so run logs in again until the worker has ended. An allocation has
+// only one session.
+//
+// A shared connection is a ControlMaster of ssh, through which a login needs no authentication.
+
 const (
 	// The pause before another login doubles between these times. A worker that is ready or resumed
 	// resets it.
@@ -30,50 +38,54 @@ const (
 	// maxReasons limits the different errors that the user hears during one loss of the connection,
 	// apart from refusals.
 	maxReasons = 5
-	// lookEvery is the interval at which a host that refuses logins looks for a new shared
+	// masterPollInterval is the interval at which a host that refuses logins looks for a new shared
 	// connection.
-	lookEvery = time.Second
+	masterPollInterval = time.Second
 )
 
 // host keeps the worker on one machine running and connected. Only the goroutine of run changes it.
 type host struct {
 	*Fleet
-	name       string
-	target     *target
-	allocation *allocation                     // takes the place of target; can be nil
-	process    func(context.Context) *exec.Cmd // returns the process of a login
-	hello      tunnel.Hello
-	settle     func()      // tells Await that this host needs no more waiting
-	overdue    func() bool // stops the timer of readyTimeout
+	name           string
+	target         *target
+	allocation     *allocation                     // takes the place of target; can be nil
+	process        func(context.Context) *exec.Cmd // returns the process of a login
+	hello          tunnel.Hello
+	markSettled    func()      // tells Await that this host needs no more waiting
+	stopReadyTimer func() bool // stops the timer of readyTimeout
 
-	access     access
-	hadProblem bool  // a login was silent or the tunnel has broken, so shared connections matter
-	route      route // of the newest login
-	accepted   bool  // the newest login has reached the shell of the host
-	pause      time.Duration
-	started    time.Time // of the newest worker; zero before the first
+	access        access        // decides when and by which route the next login begins
+	hadProblem    bool          // a login was silent or the tunnel has broken, so shared connections matter
+	route         route         // of the newest login
+	accepted      bool          // the newest login has reached the shell of the host
+	pause         time.Duration // before the next login
+	workerStarted time.Time     // the start of the newest worker; zero before the first
 	// The errors that the user has heard since the connection was lost; empty while it works.
-	reasons []string
+	lossReasons []string
 }
 
-func (f *Fleet) newHost(name string, settle func()) *host {
-	h := &host{Fleet: f, name: name, target: newTarget(f.ending, name), settle: sync.OnceFunc(settle), overdue: func() bool { return false },
-		route: usualRoute, pause: pauseMin}
+func (f *Fleet) newHost(name string, markSettled func()) *host {
+	h := &host{
+		Fleet: f, name: name, target: newTarget(f.ending, name), route: usualRoute, pause: pauseMin,
+		markSettled: sync.OnceFunc(markSettled), stopReadyTimer: func() bool { return false },
+	}
 	h.process = func(ctx context.Context) *exec.Cmd {
 		return h.target.ssh(ctx, f.binary.command(), h.target.loginOptions(h.route)...)
 	}
 	return h
 }
 
-func (h *host) tell(level slog.Level, format string, args ...any) {
-	h.notify(Notice{h.name, level, fmt.Sprintf(format, args...)})
+func (h *host) notifyf(level slog.Level, format string, args ...any) {
+	h.notify(Notice{Host: h.name, Level: level, Text: fmt.Sprintf(format, args...)})
 }
 
-// needed returns the context that ends when another login has no purpose. A drain ends the logins
-// to a host without a worker. A host with a worker needs logins for longer, because that worker
-// must be told to end.
-func (h *host) needed() context.Context {
-	if h.started.IsZero() {
+func (h *host) hasHadWorker() bool { return !h.workerStarted.IsZero() }
+
+// loginContext returns the context that ends when another login has no purpose. A drain ends the
+// logins to a host without a worker. A host with a worker needs logins for longer, because that
+// worker must be told to end.
+func (h *host) loginContext() context.Context {
+	if !h.hasHadWorker() {
 		return h.draining
 	}
 	return h.ending
@@ -82,55 +94,58 @@ func (h *host) needed() context.Context {
 // run returns when the worker has ended or must end, and reports whether the host has failed.
 func (h *host) run() (failed bool) {
 	h.hello = tunnel.Hello{Key: rand.Text(), Token: h.token.text, Args: h.workerArgs(workerName(h.name))}
-	defer h.settle()
-	defer h.expect(h.name, false)
-	defer func() { h.overdue() }()
+	defer h.markSettled()
+	defer h.removeExpected(h.name)
+	defer func() { h.stopReadyTimer() }()
 	for logins := 1; ; logins++ {
 		last, err := h.session()
-		expired := last.Kind == tunnel.Failed && h.draining.Err() == nil && h.token.revivedSince(h.ending, h.started)
+		tokenExpired := last.Kind == tunnel.Failed && h.draining.Err() == nil && h.token.revivedSince(h.ending, h.workerStarted)
 		switch {
-		case expired:
-			h.reasons = []string{"its worker has ended, because the farm was away until the token expired"}
-			h.tell(slog.LevelWarn, "%s", h.reasons[0])
+		case tokenExpired:
+			h.lossReasons = []string{"its worker has ended, because the farm was away until the token expired"}
+			h.notifyf(slog.LevelWarn, "%s", h.lossReasons[0])
 		case err == nil:
 			h.tellEnd(last)
 			return last.Kind == tunnel.Failed
-		case h.needed().Err() != nil: // no login is needed any more, so awaitRoute reports false
-		case !h.survives(err, logins):
-			return true
+		case h.loginContext().Err() == nil: // otherwise no login is needed any more, and awaitRoute ends the loop
+			if retry := h.handleLoginError(err, logins); !retry {
+				return true
+			}
 		}
-		h.expect(h.name, true)
+		h.addExpected(h.name)
 		if !h.awaitRoute() {
 			h.tellAbsence()
 			return false
 		}
-		// A new worker needs a renewed token if this machine has slept. token.keep reports errors.
+		// A new worker needs a renewed token if this machine has slept. token.keepRenewed reports
+		// errors.
 		_ = h.token.renew(h.ending)
 	}
 }
 
-// survives tells the user about the error of a login, and reports whether another login follows. A
-// host that has never had a worker is tried again only after a transient error: a silent shared
-// connection, or a server that is too busy for a login.
-func (h *host) survives(err error, logins int) bool {
-	o := outcome{route: h.route, accepted: h.accepted, cause: causeOf(err)}
-	h.hadProblem = h.hadProblem || o.cause == silent || !h.started.IsZero()
-	o.master = h.master()
-	h.access.record(o, time.Now())
-	bypasses := h.route == usualRoute && h.access.route(o.master, time.Now()) == ownRoute
-	mayPass := bypasses || o.cause == turnedAway
+// handleLoginError tells the user about the error of a login, and reports whether another login
+// follows. A host that has never had a worker is tried again only after a transient error: a silent
+// shared connection, or a server that is too busy for a login.
+func (h *host) handleLoginError(err error, logins int) (retry bool) {
+	result := outcome{route: h.route, accepted: h.accepted, cause: causeOf(err)}
+	h.hadProblem = h.hadProblem || result.cause == silent || h.hasHadWorker()
+	result.master = h.master()
+	h.access.record(result, time.Now())
+	// The next login may bypass a shared connection that has fallen silent.
+	bypasses := h.route == usualRoute && h.access.route(result.master, time.Now()) == ownRoute
+	isTransient := bypasses || result.cause == turnedAway
 	switch {
-	case h.started.IsZero() && (!mayPass || logins == maxFirstLogins):
-		h.tell(slog.LevelWarn, "not used: %v", err)
+	case !h.hasHadWorker() && (!isTransient || logins == maxFirstLogins):
+		h.notifyf(slog.LevelWarn, "not used: %v", err)
 		return false
-	case o.cause == refused:
+	case result.cause == refused:
 		return h.tellRefusal(err)
-	case !h.started.IsZero():
+	case h.hasHadWorker():
 		h.tellLoss(err.Error())
 	}
-	if bypasses && !slices.Contains(h.reasons, bypassText) {
-		h.reasons = append(h.reasons, bypassText)
-		h.tell(slog.LevelWarn, bypassText)
+	if bypasses && !slices.Contains(h.lossReasons, bypassText) {
+		h.lossReasons = append(h.lossReasons, bypassText)
+		h.notifyf(slog.LevelWarn, bypassText)
 	}
 	return true
 }
@@ -149,62 +164,62 @@ const bypassText = "the shared connection of ssh (ControlMaster) is silent, so f
 // tellLoss tells the user each new reason why the worker is not connected.
 func (h *host) tellLoss(reason string) {
 	switch {
-	case len(h.reasons) == 0:
-		h.tell(slog.LevelWarn, "the connection is lost, and farm tries to restore it: %s", reason)
-	case len(h.reasons) >= maxReasons || slices.Contains(h.reasons, reason):
+	case len(h.lossReasons) == 0:
+		h.notifyf(slog.LevelWarn, "the connection is lost, and farm tries to restore it: %s", reason)
+	case len(h.lossReasons) >= maxReasons || slices.Contains(h.lossReasons, reason):
 		return
 	default:
-		h.tell(slog.LevelWarn, "still not connected: %s", reason)
+		h.notifyf(slog.LevelWarn, "still not connected: %s", reason)
 	}
-	h.reasons = append(h.reasons, reason)
+	h.lossReasons = append(h.lossReasons, reason)
 }
 
 // tellRefusal warns that the host has refused a login. It reports whether farm will try to connect
 // again.
-func (h *host) tellRefusal(err error) (mayReturn bool) {
-	shares := h.target.controlPath() != ""
+func (h *host) tellRefusal(err error) (willRetry bool) {
+	canShare := h.target.controlPath() != ""
 	next := "makes no further login"
 	if !h.access.exhausted() {
 		next = fmt.Sprintf("waits %.0f minutes before the next login", h.access.refusalPause().Minutes())
 	}
-	if shares {
+	if canShare {
 		next += ", but uses a shared connection (ControlMaster) as soon as one works"
 	}
-	h.tell(slog.LevelWarn, "the login was refused: %v; to protect the account, farm %s", err, next)
-	return shares || !h.access.exhausted()
+	h.notifyf(slog.LevelWarn, "the login was refused: %v; to protect the account, farm %s", err, next)
+	return canShare || !h.access.exhausted()
 }
 
 // awaitRoute waits until the next login may begin, and reports whether that login is still needed.
 func (h *host) awaitRoute() bool {
 	pause := h.pause
 	h.pause = min(2*h.pause, pauseMax)
-	for sleep(h.needed(), pause) {
+	for sleep(h.loginContext(), pause) {
 		h.route = h.access.route(h.master(), time.Now())
 		if h.route != noRoute {
 			return true
 		}
-		pause = lookEvery
+		pause = masterPollInterval
 	}
 	return false
 }
 
 // tellAbsence tells the user that the command ends without a connection to the host.
 func (h *host) tellAbsence() {
-	if h.started.IsZero() {
-		h.tell(slog.LevelWarn, "not used, because it was not ready in time")
+	if !h.hasHadWorker() {
+		h.notifyf(slog.LevelWarn, "not used, because it was not ready in time")
 	} else {
-		h.tell(slog.LevelWarn, "not connected; if its worker still runs, it ends by itself")
+		h.notifyf(slog.LevelWarn, "not connected; if its worker still runs, it ends by itself")
 	}
 }
 
 func (h *host) tellEnd(last tunnel.Event) {
 	switch {
 	case last.Text != "":
-		h.tell(slog.LevelWarn, "its worker has failed: %s", last.Text)
+		h.notifyf(slog.LevelWarn, "its worker has failed: %s", last.Text)
 	case last.Kind == tunnel.Failed:
-		h.tell(slog.LevelWarn, "its worker has failed")
+		h.notifyf(slog.LevelWarn, "its worker has failed")
 	case h.draining.Err() == nil:
-		h.tell(slog.LevelInfo, "its worker has ended")
+		h.notifyf(slog.LevelInfo, "its worker has ended")
 	}
 }
 
@@ -214,43 +229,48 @@ func (h *host) session() (last tunnel.Event, err error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	// Until the host is reached, the login ends as soon as it is no longer needed.
-	keep := context.AfterFunc(h.needed(), cancel)
-	l, err := h.reach(ctx)
-	keep()
+	stopWatching := context.AfterFunc(h.loginContext(), cancel)
+	conn, err := h.logInWithBinary(ctx)
+	stopWatching()
 	if err != nil {
 		return last, err
 	}
-	defer l.stop()
-	defer context.AfterFunc(h.ending, func() { time.AfterFunc(endTimeout, cancel) })()
-	if err := l.attach(); err != nil {
+	defer conn.stop()
+	// Once the fleet ends, the worker has endTimeout to end by itself before the login is killed.
+	stopKill := context.AfterFunc(h.ending, func() { time.AfterFunc(endTimeout, cancel) })
+	defer stopKill()
+	if err := conn.attach(); err != nil {
 		return last, err
 	}
-	client, err := tunnel.Connect(l, h.hello, h.dial)
+	client, err := tunnel.Connect(conn, h.hello, h.dial)
 	if err != nil {
-		return last, l.explain()
+		return last, conn.exitError()
 	}
-	defer context.AfterFunc(h.draining, func() { client.Send(tunnel.Drain) })()
-	defer context.AfterFunc(h.ending, func() { client.Send(tunnel.End) })()
+	stopDrainOrder := context.AfterFunc(h.draining, func() { client.Send(tunnel.Drain) })
+	defer stopDrainOrder()
+	stopEndOrder := context.AfterFunc(h.ending, func() { client.Send(tunnel.End) })
+	defer stopEndOrder()
 	for {
-		e, err := client.Next()
+		event, err := client.Next()
 		if err != nil {
-			return last, l.explain()
+			return last, conn.exitError()
 		}
-		if e.Kind == tunnel.Ended || e.Kind == tunnel.Failed {
+		if event.Kind == tunnel.Ended || event.Kind == tunnel.Failed {
 			if h.allocation != nil {
-				l.leave()
+				conn.endGracefully()
 			}
-			return e, nil
+			return event, nil
 		}
-		h.follow(e)
+		h.handleEvent(event)
 	}
 }
 
-// isBarred reports whether the worker is still starting on a shunned machine. It gets no
-// connection, because it could use up the retries before Slurm has cancelled its allocation.
+// isBarred reports whether the worker is still starting on a machine that the allocator shuns as
+// broken. Such a worker gets no connection to the farm, because it could use up the retries of a
+// job before Slurm has cancelled its allocation.
 func (h *host) isBarred() bool {
-	a := h.allocation
-	return a != nil && !a.ready.Load() && h.isShunned(a.Node())
+	alloc := h.allocation
+	return alloc != nil && !alloc.ready.Load() && h.isShunned(alloc.Node())
 }
 
 // dial is the tunnel.Dialer of the worker.
@@ -261,36 +281,38 @@ func (h *host) dial(ctx context.Context, addr string) (net.Conn, error) {
 	return h.nodes.dial(ctx, addr)
 }
 
-// follow handles an event that is not the last one.
-func (h *host) follow(e tunnel.Event) {
-	if e.Kind == tunnel.Resumed && h.started.IsZero() { // the first session has broken before its first event
-		e.Kind = tunnel.Started
+// handleEvent handles an event that is not the last one.
+func (h *host) handleEvent(event tunnel.Event) {
+	if event.Kind == tunnel.Resumed && !h.hasHadWorker() { // the first session has broken before its first event
+		event.Kind = tunnel.Started
 	}
-	switch e.Kind {
+	switch event.Kind {
 	case tunnel.Started:
-		if h.started.IsZero() {
-			h.overdue = time.AfterFunc(readyTimeout, h.tellOverdue).Stop
+		if !h.hasHadWorker() {
+			h.stopReadyTimer = time.AfterFunc(readyTimeout, h.tellOverdue).Stop
 		} else {
-			h.tell(slog.LevelInfo, "connected again, with a new worker")
+			h.notifyf(slog.LevelInfo, "connected again, with a new worker")
 		}
-		h.started, h.reasons = time.Now(), nil
+		h.workerStarted = time.Now()
+		h.lossReasons = nil
 	case tunnel.Resumed:
-		h.tell(slog.LevelInfo, "connected again; its worker has kept running")
-		h.reasons, h.pause = nil, pauseMin
-		h.expect(h.name, false)
-	case tunnel.Output: // a worker prints only that it is ready
-		h.overdue()
+		h.notifyf(slog.LevelInfo, "connected again; its worker has kept running")
+		h.lossReasons = nil
 		h.pause = pauseMin
-		h.expect(h.name, false)
+		h.removeExpected(h.name)
+	case tunnel.Output: // a worker prints only that it is ready
+		h.stopReadyTimer()
+		h.pause = pauseMin
+		h.removeExpected(h.name)
 		if h.allocation != nil {
 			h.allocation.readyAt = time.Now()
 			h.allocation.ready.Store(true)
 		}
-		h.ready(h.name, e.Text)
-		h.settle()
-	default:
+		h.reportReady(h.name, event.Text)
+		h.markSettled()
+	default: // a line of its log
 		if !h.isBarred() { // a barred worker only complains about its connection
-			h.notify(noticeOf(h.name, e.Text))
+			h.notify(noticeOf(h.name, event.Text))
 		}
 	}
 }
@@ -299,22 +321,22 @@ func (h *host) follow(e tunnel.Event) {
 // in an allocation, which tellOverdue cancels.
 func (h *host) tellOverdue() {
 	if !h.isBarred() {
-		h.tell(slog.LevelWarn, "its worker is not ready after %v; a disk of that host may hang", readyTimeout)
+		h.notifyf(slog.LevelWarn, "its worker is not ready after %v; a disk of that host may hang", readyTimeout)
 	}
-	h.settle()
+	h.markSettled()
 	if h.allocation != nil {
 		h.allocation.overdue.Store(true)
 		_ = slurm.Cancel(h.allocation.ID()) // Release tries again
 	}
 }
 
-// reach returns a login to the host, which has the binary and has greeted.
-func (h *host) reach(ctx context.Context) (*login, error) {
+// logInWithBinary returns a login to the host, which has the binary and has greeted.
+func (h *host) logInWithBinary(ctx context.Context) (*login, error) {
 	l, g, err := h.logIn(ctx)
 	if err != nil || g.hasBinary {
 		return l, err
 	}
-	copied, err := h.provide(ctx, l)
+	copied, err := h.ensureBinary(ctx, l)
 	if err == nil && !copied {
 		return l, nil
 	}
@@ -322,6 +344,7 @@ func (h *host) reach(ctx context.Context) (*login, error) {
 	if err != nil {
 		return nil, err
 	}
+	// The copy has ended the first login.
 	l, g, err = h.logIn(ctx)
 	if err == nil && !g.hasBinary {
 		l.stop()
@@ -333,15 +356,16 @@ func (h *host) reach(ctx context.Context) (*login, error) {
 // greetingTimeout returns the time in which the next login must reach the shell of the host.
 func (h *host) greetingTimeout() time.Duration {
 	shared := h.route == usualRoute && h.master() != noMaster
-	if shared && !h.started.IsZero() && h.access.mayAuthenticate(time.Now()) {
+	if shared && h.hasHadWorker() && h.access.mayAuthenticate(time.Now()) {
 		return sharedTimeout
 	}
 	return answerTimeout
 }
 
+// logIn starts a login, waits for the greeting, and checks that the host can run the binary.
 func (h *host) logIn(ctx context.Context) (*login, greeting, error) {
 	h.accepted = false
-	release, err := h.takeTurn(ctx)
+	release, err := h.acquireLoginSlot(ctx)
 	if err != nil {
 		return nil, greeting{}, err
 	}
@@ -350,9 +374,9 @@ func (h *host) logIn(ctx context.Context) (*login, greeting, error) {
 	if err != nil {
 		return nil, greeting{}, err
 	}
-	l.patience = h.greetingTimeout()
+	l.timeout = h.greetingTimeout()
 	g, err := l.greet()
-	l.patience = answerTimeout
+	l.timeout = answerTimeout
 	if err == nil {
 		h.accepted = true
 		err = h.binary.check(g)

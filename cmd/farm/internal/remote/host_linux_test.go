@@ -45,7 +45,7 @@ func newLab(t *testing.T) *lab {
 	t.Setenv("PATH", l.dir+":"+os.Getenv("PATH"))
 	l.fleet = newFleet(Config{Notify: func(n Notice) { l.notices = append(l.notices, n.String()) }})
 	l.fleet.ending, l.fleet.draining = t.Context(), t.Context()
-	l.fleet.handOver = time.Hour
+	l.fleet.handOverAfter = time.Hour
 	var err error
 	l.fleet.binary, err = openBinary(l.dir + "/farm")
 	l.must(err)
@@ -77,13 +77,13 @@ func (l *lab) host(name string) *host { return l.fleet.newHost(name, func() {}) 
 // reach follows host.run until the host is ready for a worker, and reports whether it is.
 func (l *lab) reach(h *host) bool {
 	for logins := 1; ; logins++ {
-		login, err := h.reach(l.Context())
+		login, err := h.logInWithBinary(l.Context())
 		if err == nil {
 			login.stop()
 			return true
 		}
 		h.pause = 0
-		if !h.survives(err, logins) || !h.awaitRoute() {
+		if !h.handleLoginError(err, logins) || !h.awaitRoute() {
 			return false
 		}
 	}
@@ -131,12 +131,12 @@ func TestAnotherHostCopiesAfterAFailure(t *testing.T) {
 
 func TestHungCopyHoldsUpNoOtherHost(t *testing.T) {
 	l := newLab(t)
-	l.fleet.handOver = time.Millisecond
+	l.fleet.handOverAfter = time.Millisecond
 	l.write("hung/gzip", "#!/bin/sh\ntouch \"$0.began\"; exec sleep 600\n")
 	l.write("lab1.sh", `PATH="$here/hung:$PATH"`)
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
-	go func() { ended <- errorOf(l.host("lab1").reach(ctx)) }()
+	go func() { ended <- errorOf(l.host("lab1").logInWithBinary(ctx)) }()
 	for len(ended) == 0 && errorOf(os.Stat(l.dir+"/hung/gzip.began")) != nil {
 		time.Sleep(time.Millisecond)
 	}
@@ -171,7 +171,7 @@ func TestEachWaitForAHostEnds(t *testing.T) {
 		want string
 	}{
 		"greeting":    {func(g *login) error { return errorOf(g.greet()) }, "has not answered"},
-		"mark":        {func(g *login) error { return errorOf(g.mark()) }, "no progress"},
+		"mark":        {func(g *login) error { return errorOf(g.readMark()) }, "no progress"},
 		"copy":        {func(g *login) error { return g.install(stepInstall, bytes.NewReader(l.content), func() {}) }, "no progress"},
 		"end of copy": {func(g *login) error { return g.install(stepInstall, strings.NewReader("x"), func() {}) }, "no progress"},
 	} {
@@ -179,10 +179,10 @@ func TestEachWaitForAHostEnds(t *testing.T) {
 			return newTarget(ctx, "lab1").ssh(ctx, "echo touch your key >&2; exec sleep 600")
 		})
 		l.must(err)
-		for g.complaints.String() == "" {
+		for g.stderr.String() == "" {
 			time.Sleep(time.Millisecond)
 		}
-		g.patience = 10 * time.Millisecond
+		g.timeout = 10 * time.Millisecond
 		if text := fmt.Sprint(c.wait(g)); !strings.Contains(text, c.want) || !strings.Contains(text, "touch your key") {
 			t.Errorf("%s: %s", name, text)
 		}
@@ -213,7 +213,7 @@ func TestLoginBesideASilentMaster(t *testing.T) {
 	l.write("socket", "")
 	h := l.host("lab1")
 	h.pause = 0
-	if !h.survives(&loginError{silent, "it does not answer"}, 1) || !h.awaitRoute() || !l.reach(h) {
+	if !h.handleLoginError(&loginError{silent, "it does not answer"}, 1) || !h.awaitRoute() || !l.reach(h) {
 		t.Fatalf("%q", l.notices)
 	}
 	if !strings.HasPrefix(l.logins(), " -o ControlPath=none lab1\n") || l.told(bypassText) != 1 {
@@ -227,10 +227,10 @@ func TestSharedConnectionGetsLittleTimeAfterABreak(t *testing.T) {
 	l.write("socket", "")
 	h := l.host("lab1")
 	first := h.greetingTimeout()
-	h.started = time.Now()
-	h.survives(errors.New("ssh has ended"), 1)
+	h.workerStarted = time.Now()
+	h.handleLoginError(errors.New("ssh has ended"), 1)
 	afterBreak := h.greetingTimeout()
-	h.survives(loginFailure("Permission denied (password)."), 2)
+	h.handleLoginError(loginFailure("Permission denied (password)."), 2)
 	if onlyWay := h.greetingTimeout(); first != answerTimeout || afterBreak != sharedTimeout || onlyWay != answerTimeout {
 		t.Errorf("%v at first, %v after a break, %v as the only way", first, afterBreak, onlyWay)
 	}
@@ -239,13 +239,13 @@ func TestSharedConnectionGetsLittleTimeAfterABreak(t *testing.T) {
 func TestReasonsOfALostHost(t *testing.T) {
 	l := newLab(t)
 	h := l.host("lab1")
-	h.started = time.Now()
+	h.workerStarted = time.Now()
 	for _, words := range []string{"Broken pipe", "No route to host", "No route to host"} {
-		h.survives(loginFailure(words), 1)
+		h.handleLoginError(loginFailure(words), 1)
 	}
 	var goesOn []bool
 	for range maxRefusals {
-		goesOn = append(goesOn, h.survives(loginFailure("Permission denied (publickey)."), 1))
+		goesOn = append(goesOn, h.handleLoginError(loginFailure("Permission denied (publickey)."), 1))
 	}
 	eachOnce := l.told("Broken pipe") == 1 && l.told("No route to host") == 1 && l.told("makes no further login") == 1
 	if !eachOnce || l.told("Permission denied") != maxRefusals || !slices.Equal(goesOn, []bool{true, true, false}) {
@@ -317,7 +317,7 @@ func TestLibraryAdviceIsOnlyForABinaryThatDoesNotStart(t *testing.T) {
 			t.Fatal(err)
 		}
 		<-l.exited
-		if err := l.explain(); strings.Contains(err.Error(), staticBuild) != want {
+		if err := l.exitError(); strings.Contains(err.Error(), staticBuild) != want {
 			t.Errorf("after %q: %v", answer, err)
 		}
 	}

@@ -26,9 +26,10 @@ const (
 	maxHostBytes = 255
 )
 
-// destination matches the names that ssh cannot take for an option, and that no shell changes. The
-// settings of ssh can pass a name to one. The group is the host without the user.
-var destination = sync.OnceValue(func() *regexp.Regexp {
+// hostPattern matches the names that ssh cannot take for an option, and that no shell changes. The
+// user's settings can pass a name to a shell, as in a ProxyCommand. The group is the host without
+// the user.
+var hostPattern = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^(?:ssh://)?(?:\w[\w.+-]*@)*([[:alnum:]][\w.:-]*)$`)
 })
 
@@ -37,9 +38,10 @@ var destination = sync.OnceValue(func() *regexp.Regexp {
 func ParseHosts(all []string) (hosts []string, err error) {
 	for _, name := range all {
 		switch {
-		case len(name) > maxHostBytes || !destination().MatchString(name):
+		case len(name) > maxHostBytes || !hostPattern().MatchString(name):
 			return nil, fmt.Errorf("is not valid: %.80q is not HOST, USER@HOST or USER@HOST:PORT; put options of ssh into ~/.ssh/config", name)
 		case slices.Contains(hosts, name):
+			continue
 		case len(hosts) == maxHosts:
 			return nil, fmt.Errorf("has too many hosts; the limit is %d", maxHosts)
 		default:
@@ -51,6 +53,7 @@ func ParseHosts(all []string) (hosts []string, err error) {
 
 // workerName returns a new name for the worker on a valid host.
 func workerName(host string) string {
-	name := strings.ReplaceAll(destination().FindStringSubmatch(host)[1], ":", "-")
-	return name[:min(len(name), 64)] + "-" + strings.ToLower(rand.Text()[:10])
+	name := strings.ReplaceAll(hostPattern().FindStringSubmatch(host)[1], ":", "-")
+	const maxPrefix, randomLetters = 64, 10
+	return name[:min(len(name), maxPrefix)] + "-" + strings.ToLower(rand.Text()[:randomLetters])
 }

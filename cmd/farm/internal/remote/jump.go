@@ -26,30 +26,36 @@ func audibleJump(ctx context.Context, settings map[string]string, jumpsLeft int)
 		return nil
 	}
 	jump := lastJump(settings["proxyjump"])
-	own := jump.readSettings(ctx)
-	earlier := audibleJump(ctx, own, jumpsLeft-1)
-	if earlier == nil && !slices.Contains([]string{"SILENT", "QUIET", "FATAL", "ERROR"}, own["loglevel"]) {
+	jumpSettings := jump.readSettings(ctx)
+	earlierOptions := audibleJump(ctx, jumpSettings, jumpsLeft-1)
+	isQuiet := slices.Contains([]string{"SILENT", "QUIET", "FATAL", "ERROR"}, jumpSettings["loglevel"])
+	if earlierOptions == nil && !isQuiet {
 		return nil
 	}
-	literal := strings.NewReplacer("%", "%%").Replace // ssh expands tokens such as %h
-	command := literal(argv.Quote(append([]string{"ssh", "-o", usualLogLevel}, earlier...)))
-	options := []string{"-o", "ProxyCommand=" + command + " " + argv.Quote(append(jump.options, "-W", "[%h]:%p", "--", jump.destination))}
-	if path := settings["controlpath"]; path != "" { // its name can depend on ProxyJump
-		options = append(options, "-o", `ControlPath="`+literal(path)+`"`)
+	escapeTokens := strings.NewReplacer("%", "%%").Replace // ssh expands tokens such as %h
+	command := escapeTokens(argv.Quote(append([]string{"ssh", "-o", usualLogLevel}, earlierOptions...)))
+	forwarding := argv.Quote(append(jump.options, "-W", "[%h]:%p", "--", jump.destination))
+	options := []string{"-o", "ProxyCommand=" + command + " " + forwarding}
+	// The path of the shared connection can depend on ProxyJump, so keep the path that it has now.
+	if path := settings["controlpath"]; path != "" {
+		options = append(options, "-o", `ControlPath="`+escapeTokens(path)+`"`)
 	}
 	return options
 }
 
-// lastJump returns the last host in a value of ProxyJump, such as "gate,me@[fd00::7]:2222".
+// lastJump returns the last host in a value of ProxyJump, such as "gate,me@[fd00::7]:2222". The
+// earlier hosts become the jump hosts of the result.
 func lastJump(hops string) *target {
 	t := new(target)
 	if i := strings.LastIndexByte(hops, ','); i >= 0 {
-		t.options, hops = []string{"-o", "ProxyJump=" + hops[:i]}, hops[i+1:]
+		t.options = []string{"-o", "ProxyJump=" + hops[:i]}
+		hops = hops[i+1:]
 	}
-	at := strings.LastIndexByte(hops, '@') + 1
-	user, machine := hops[:at], hops[at:]
+	machineStart := strings.LastIndexByte(hops, '@') + 1
+	user, machine := hops[:machineStart], hops[machineStart:]
 	if name, port, err := net.SplitHostPort(machine); err == nil {
-		t.options, machine = append(t.options, "-p", port), name
+		t.options = append(t.options, "-p", port)
+		machine = name
 	}
 	t.destination = user + strings.Trim(machine, "[]")
 	return t

@@ -9,6 +9,9 @@ import (
 	"strings"
 )
 
+// Hosts run a copy of this binary, which may be linked with the C library of this machine. This
+// file finds the version that the binary needs, so that farm can tell why a host cannot run it.
+
 // staticBuild is the command that builds a farm which needs no C library.
 const staticBuild = `"CGO_ENABLED=0 go install ./cmd/farm"`
 

@@ -12,8 +12,8 @@ import (
 	"farm/tasks"
 )
 
-// askEvery is the shortest time between two questions for the members of the farm.
-const askEvery = time.Second
+// memberRefreshInterval is the shortest time between two questions for the members of the farm.
+const memberRefreshInterval = time.Second
 
 // nodes connects workers with the nodes of one farm. It refuses every other address, so that a host
 // cannot use its tunnel to reach the network of this machine.
@@ -38,13 +38,13 @@ func (n *nodes) dial(ctx context.Context, addr string) (net.Conn, error) {
 func (n *nodes) isMember(ctx context.Context, addr string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	has := func(m tasks.NodeStatus) bool { return m.API == addr }
-	if !slices.ContainsFunc(n.members, has) && time.Since(n.asked) > askEvery {
-		// With true, the connected node answers even without a leader.
-		if s, err := n.client.PeekStatus(ctx, true); err == nil {
-			n.members = s.Nodes
+	hasAddr := func(m tasks.NodeStatus) bool { return m.API == addr }
+	if !slices.ContainsFunc(n.members, hasAddr) && time.Since(n.asked) > memberRefreshInterval {
+		const stale = true // the connected node answers even without a leader
+		if status, err := n.client.PeekStatus(ctx, stale); err == nil {
+			n.members = status.Nodes
 		}
 		n.asked = time.Now()
 	}
-	return slices.ContainsFunc(n.members, has)
+	return slices.ContainsFunc(n.members, hasAddr)
 }

@@ -31,12 +31,13 @@ var logEntry = sync.OnceValue(func() *regexp.Regexp {
 // noticeOf converts a line from the standard error of a worker: an entry of its log, or a message.
 func noticeOf(host, line string) Notice {
 	var level slog.Level
-	parts := logEntry().FindStringSubmatch(line)
-	switch {
-	case parts == nil || level.UnmarshalText([]byte(parts[1])) != nil:
-		return Notice{host, slog.LevelWarn, strings.TrimPrefix(line, "farm: ")}
-	case parts[3] == "":
-		return Notice{host, level, parts[2]}
+	groups := logEntry().FindStringSubmatch(line)
+	if groups == nil || level.UnmarshalText([]byte(groups[1])) != nil {
+		return Notice{Host: host, Level: slog.LevelWarn, Text: strings.TrimPrefix(line, "farm: ")}
 	}
-	return Notice{host, level, parts[2] + ":" + parts[3]}
+	text, details := groups[2], groups[3]
+	if details != "" {
+		text += ":" + details
+	}
+	return Notice{Host: host, Level: level, Text: text}
 }

@@ -16,6 +16,10 @@ import (
 	"farm/cmd/farm/internal/remote/tunnel"
 )
 
+// A login runs the script of binary.go on a host. The script first prints a greeting, which
+// describes the host, and then follows the steps that this process writes to its input. After the
+// step attach, the input and the output carry the tunnel of the worker.
+
 const (
 	// answerTimeout limits the wait for each answer of a host's shell, and for progress of a copy.
 	answerTimeout = time.Minute
@@ -23,23 +27,23 @@ const (
 	maxNoiseBytes = 1 << 20
 	// exitTimeout is the time that ssh has to explain itself after its output has ended.
 	exitTimeout = 2 * time.Second
-	// maxComplaintBytes limits the end of ssh's standard error that an error quotes.
-	maxComplaintBytes = 1000
+	// maxStderrBytes limits the end of ssh's standard error that an error quotes.
+	maxStderrBytes = 1000
 )
 
 // login is one process of ssh or srun. It is a tunnel.Link.
 type login struct {
-	cmd        *exec.Cmd
-	kill       context.CancelFunc
-	exited     chan struct{}
-	input      *os.File
-	output     *os.File
-	lines      *bufio.Reader // of output
-	complaints complaints
-	patience   time.Duration // the time limit for the host's next answer
-	greeted    bool
-	guard      *exec.Cmd   // the local shell that ends the worker if this process dies; nil before attach
-	started    atomic.Bool // the binary has answered after attach
+	cmd     *exec.Cmd
+	kill    context.CancelFunc
+	exited  chan struct{}
+	input   *os.File
+	output  *os.File
+	lines   *bufio.Reader // of output
+	stderr  stderrTail
+	timeout time.Duration // the time limit for the host's next answer
+	greeted bool
+	guard   *exec.Cmd   // the local shell that ends the worker if this process dies; nil before attach
+	started atomic.Bool // the binary has answered after attach
 }
 
 // startLogin starts a process that runs a command on a host, until ctx ends.
@@ -55,19 +59,19 @@ func startLogin(ctx context.Context, process func(context.Context) *exec.Cmd) (*
 		return nil, err
 	}
 	defer stdout.Close()
-	l := &login{exited: make(chan struct{}), input: input, output: output, lines: bufio.NewReader(output), patience: answerTimeout}
+	l := &login{exited: make(chan struct{}), input: input, output: output, lines: bufio.NewReader(output), timeout: answerTimeout}
 	ctx, l.kill = context.WithCancel(ctx)
 	context.AfterFunc(ctx, func() { _ = output.Close() })
 	l.cmd = process(ctx)
-	l.complaints.program = l.cmd.Args[0]
-	l.cmd.Stdin, l.cmd.Stdout, l.cmd.Stderr = stdin, stdout, &l.complaints
+	l.stderr.program = l.cmd.Args[0]
+	l.cmd.Stdin, l.cmd.Stdout, l.cmd.Stderr = stdin, stdout, &l.stderr
 	if err := l.cmd.Start(); err != nil {
 		l.kill()
 		_ = input.Close()
 		return nil, err
 	}
 	go func() {
-		_ = l.cmd.Wait() // explain reads the state
+		_ = l.cmd.Wait() // exitError reads the state
 		close(l.exited)
 	}()
 	return l, nil
@@ -85,23 +89,25 @@ func (l *login) greet() (g greeting, err error) {
 
 // readUntil reads lines until one is the awaited answer.
 func (l *login) readUntil(isAnswer func(line string) bool) error {
-	if err := l.output.SetReadDeadline(time.Now().Add(l.patience)); err != nil {
+	if err := l.output.SetReadDeadline(time.Now().Add(l.timeout)); err != nil {
 		return err
 	}
-	var said string // the newest line of the user's shell, which may refuse the login
-	for noise := 0; noise < maxNoiseBytes; {
+	var lastWords string // the newest line of the user's shell, which may refuse the login
+	for noiseBytes := 0; noiseBytes < maxNoiseBytes; {
 		line, err := l.lines.ReadSlice('\n')
 		if errors.Is(err, os.ErrDeadlineExceeded) {
-			return &loginError{silent, fmt.Sprintf("it has not answered within %v%s%s", l.patience, l.complaints.remark(), said)}
-		} else if err != nil && !errors.Is(err, bufio.ErrBufferFull) {
-			return fmt.Errorf("%w%s", l.explain(), said)
+			text := fmt.Sprintf("it has not answered within %v%s%s", l.timeout, l.stderr.remark(), lastWords)
+			return &loginError{cause: silent, text: text}
+		}
+		if err != nil && !errors.Is(err, bufio.ErrBufferFull) { // a long line arrives in pieces
+			return fmt.Errorf("%w%s", l.exitError(), lastWords)
 		}
 		if isAnswer(string(line)) {
 			return nil
 		}
-		noise += len(line)
+		noiseBytes += len(line)
 		if text := strings.TrimSpace(string(line)); text != "" {
-			said = fmt.Sprintf("; its last words were %.200q", text)
+			lastWords = fmt.Sprintf("; its last words were %.200q", text)
 		}
 	}
 	return errors.New("its shell prints too much")
@@ -140,8 +146,8 @@ func (l *login) SetReadDeadline(t time.Time) error { return l.output.SetReadDead
 // ended.
 func (l *login) Close() error { return l.output.Close() }
 
-// leave lets tunnel.Attach end by itself, so that Slurm records a success.
-func (l *login) leave() {
+// endGracefully lets tunnel.Attach end by itself, so that Slurm records a success.
+func (l *login) endGracefully() {
 	l.stopGuard()                                 // it would keep the input open
 	_, _ = fmt.Fprintln(l.input, tunnel.Farewell) // stop follows in any case
 	_ = l.input.Close()
@@ -151,7 +157,8 @@ func (l *login) leave() {
 	}
 }
 
-// stop ends ssh and the guard, without a farewell.
+// stop ends ssh and the guard. It sends no tunnel.Farewell, so the worker waits for another
+// session.
 func (l *login) stop() {
 	l.kill()
 	<-l.exited
@@ -169,54 +176,55 @@ func (l *login) stopGuard() {
 // sshFailed is the exit code with which ssh reports its own errors.
 const sshFailed = 255
 
-// signalled is the lowest exit code that stands for a signal.
-const signalled = 128
+// firstSignalCode is the lowest exit code that stands for a signal.
+const firstSignalCode = 128
 
-// explain returns the reason why the output of ssh has ended.
-func (l *login) explain() error {
+// exitError returns the reason why the output of ssh has ended.
+func (l *login) exitError() error {
 	select {
 	case <-l.exited:
 	case <-time.After(exitTimeout):
-		return &loginError{silent, "it does not answer" + l.complaints.remark()}
+		return &loginError{cause: silent, text: "it does not answer" + l.stderr.remark()}
 	}
-	text, code := l.complaints.String(), l.cmd.ProcessState.ExitCode()
-	hasNotStarted := l.guard != nil && !l.started.Load()
+	text, code := l.stderr.String(), l.cmd.ProcessState.ExitCode()
+	attached := l.guard != nil
+	binaryNeverAnswered := attached && !l.started.Load()
 	switch {
 	case text == "":
-		return fmt.Errorf("%s has ended (%v)", l.complaints.program, l.cmd.ProcessState)
-	case code == sshFailed && !l.greeted && l.complaints.program == "ssh":
+		return fmt.Errorf("%s has ended (%v)", l.stderr.program, l.cmd.ProcessState)
+	case code == sshFailed && !l.greeted && l.stderr.program == "ssh":
 		return loginFailure(text)
-	case code > 0 && code < signalled && hasNotStarted:
+	case code > 0 && code < firstSignalCode && binaryNeverAnswered:
 		return fmt.Errorf("%s%s", text, libraryAdvice())
 	}
 	return errors.New(text)
 }
 
-// complaints keeps the last bytes that ssh or srun has written to its standard error.
-type complaints struct {
+// stderrTail keeps the last bytes that ssh or srun has written to its standard error.
+type stderrTail struct {
 	program string
 
 	mu   sync.Mutex
 	tail []byte
 }
 
-func (c *complaints) Write(b []byte) (int, error) {
+func (c *stderrTail) Write(b []byte) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.tail = append(c.tail, b...)
-	c.tail = c.tail[max(len(c.tail)-maxComplaintBytes, 0):]
+	c.tail = c.tail[max(len(c.tail)-maxStderrBytes, 0):]
 	return len(b), nil
 }
 
 // String returns the text as one line.
-func (c *complaints) String() string {
+func (c *stderrTail) String() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return strings.Join(strings.Fields(string(c.tail)), " ")
 }
 
 // remark returns the text as the end of an error about an ssh that still runs, or "".
-func (c *complaints) remark() string {
+func (c *stderrTail) remark() string {
 	if text := c.String(); text != "" {
 		return "; " + c.program + " has said: " + text
 	}

@@ -12,6 +12,8 @@ import (
 	"time"
 )
 
+// This file builds the command lines of ssh for a host, and reads the user's settings of ssh.
+
 // settingsTimeout limits the time in which ssh prints its settings. These can run commands of the
 // user.
 const settingsTimeout = 10 * time.Second
@@ -40,7 +42,7 @@ type target struct {
 	destination string
 	// settings returns the values that ssh has for the host, by their keywords in lower case.
 	settings func() map[string]string
-	// jump returns the result of audibleJump.
+	// jump returns the options that make the refusal of a jump host visible; see audibleJump.
 	jump func() []string
 }
 
@@ -52,9 +54,11 @@ func newTarget(ctx context.Context, name string) *target {
 	t.jump = sync.OnceValue(func() []string { return audibleJump(ctx, t.settings(), maxJumps) })
 	if parts := withPort().FindStringSubmatch(name); parts != nil {
 		machine := t.readSettings(ctx)["hostname"]
-		// For an alias, ssh would have printed another hostname.
+		// For an alias, ssh prints the real hostname, which has no port.
 		if machine == "" || withPort().MatchString(machine) {
-			t.options, t.destination = []string{"-p", parts[2]}, parts[1]
+			destination, port := parts[1], parts[2]
+			t.destination = destination
+			t.options = []string{"-p", port}
 		}
 	}
 	return t
@@ -79,7 +83,7 @@ func (t *target) loginOptions(r route) (options []string) {
 			options = append(options, "-o", o.keyword+"="+o.value)
 		}
 	}
-	if r == ownRoute {
+	if r == ownRoute { // bypass the shared connection (ControlMaster)
 		options = append(options, "-o", "ControlPath=none")
 	}
 	return append(options, t.jump()...) // the first value of an option counts
@@ -89,7 +93,9 @@ func (t *target) loginOptions(r route) (options []string) {
 func (t *target) readSettings(ctx context.Context) map[string]string {
 	ctx, cancel := context.WithTimeout(ctx, settingsTimeout)
 	defer cancel()
-	text, _ := t.ssh(ctx, "true", "-G").Output() // a login reports bad settings
+	// With -G, ssh prints its settings instead of running the command. A login reports bad
+	// settings.
+	text, _ := t.ssh(ctx, "true", "-G").Output()
 	settings := map[string]string{}
 	for line := range strings.Lines(string(text)) {
 		keyword, value, _ := strings.Cut(strings.TrimSpace(line), " ")

@@ -14,19 +14,19 @@ const (
 	// renewEvery is the interval between renewals. It is a small part of
 	// tasks.RenewedTokenLifetime, so the token survives a time without a leader.
 	renewEvery = 20 * time.Second
-	// callTimeout limits one renewal or removal.
+	// callTimeout limits one renewal or removal, and the calls of one measurement of the allocator.
 	callTimeout = 10 * time.Second
 )
 
-// keeper is the part of tasks.Client that an existing token needs.
-type keeper interface {
+// tokenClient is the part of tasks.Client that an existing token needs.
+type tokenClient interface {
 	RenewToken(ctx context.Context, id string) error
 	RemoveToken(ctx context.Context, idOrName string) (id string, err error)
 }
 
 // token is the token of the workers of one Fleet. In an open farm it is the zero value.
 type token struct {
-	client   keeper
+	client   tokenClient
 	id, text string
 
 	mu      sync.Mutex
@@ -35,8 +35,8 @@ type token struct {
 }
 
 // createToken returns a token for the workers.
-func createToken(ctx context.Context, client *tasks.Client, name string, farm tasks.Security) (*token, error) {
-	if farm.Mode == tasks.ModeOpen {
+func createToken(ctx context.Context, client *tasks.Client, name string, security tasks.Security) (*token, error) {
+	if security.Mode == tasks.ModeOpen {
 		return &token{}, nil
 	}
 	text, info, err := client.CreateToken(ctx, tasks.TokenOptions{Name: name, Role: tasks.RoleWorker, Lifetime: tasks.RenewedTokenLifetime})
@@ -59,13 +59,14 @@ func (t *token) renew(ctx context.Context) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := time.Now().Round(0) // without the monotonic clock
-	if t.id == "" || now.Sub(t.renewed).Abs() < renewEvery/2 {
+	isOpenFarm := t.id == ""
+	if isOpenFarm || now.Sub(t.renewed).Abs() < renewEvery/2 {
 		return nil
 	}
 	if err := t.client.RenewToken(ctx, t.id); err != nil {
 		return err
 	}
-	if time.Since(t.renewed) > tasks.RenewedTokenLifetime-callTimeout {
+	if mayHaveExpired := time.Since(t.renewed) > tasks.RenewedTokenLifetime-callTimeout; mayHaveExpired {
 		t.revived = time.Now()
 	}
 	t.renewed = now
@@ -83,8 +84,9 @@ func (t *token) revivedSince(ctx context.Context, since time.Time) bool {
 	return t.revived.After(since)
 }
 
-// keep renews the token until ctx ends. It passes the first of each series of errors to warn.
-func (t *token) keep(ctx context.Context, warn func(error)) {
+// keepRenewed renews the token until ctx ends. It passes the first of each series of errors to
+// warn.
+func (t *token) keepRenewed(ctx context.Context, warn func(error)) {
 	var previous error
 	for sleep(ctx, renewEvery) {
 		err := t.renew(ctx)

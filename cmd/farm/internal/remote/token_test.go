@@ -12,7 +12,7 @@ import (
 
 // flakyFarm counts renewals, and refuses them while it is away.
 type flakyFarm struct {
-	keeper
+	tokenClient
 	away     atomic.Bool
 	renewals atomic.Int64
 }
@@ -30,7 +30,7 @@ func TestTokenIsKept(t *testing.T) {
 		farm, began := &flakyFarm{}, time.Now()
 		kept := &token{client: farm, id: "ssh.1", renewed: began}
 		var warnings atomic.Int64
-		go kept.keep(t.Context(), func(error) { warnings.Add(1) })
+		go kept.keepRenewed(t.Context(), func(error) { warnings.Add(1) })
 		time.Sleep(time.Hour + time.Second)
 		if n := farm.renewals.Load(); n != int64(time.Hour/renewEvery) {
 			t.Errorf("%d renewals in an hour", n)

@@ -24,9 +24,11 @@ func Activity(a *tasks.NamespaceActivity) *ActivityJSON {
 		return nil
 	}
 	brief := func(list []*tasks.Info) (out []TaskJSON) {
-		for _, i := range list {
-			t := Task(i)
-			t.Stdout, t.Stderr, t.StdoutGap, t.StderrGap = nil, nil, 0, 0 // unknown, not empty
+		for _, info := range list {
+			t := Task(info)
+			// A list lacks the output, so omit these fields instead of showing them as empty.
+			t.Stdout, t.Stderr = nil, nil
+			t.StdoutGap, t.StderrGap = 0, 0
 			out = append(out, t)
 		}
 		return out
@@ -37,18 +39,18 @@ func Activity(a *tasks.NamespaceActivity) *ActivityJSON {
 
 // MethodText returns the method of a task with the version that has run it, such as
 // "Account.Pay v3", or "".
-func MethodText(i *tasks.Info) string {
-	if i.DeploymentVersion == 0 {
-		return i.Method
+func MethodText(info *tasks.Info) string {
+	if info.DeploymentVersion == 0 {
+		return info.Method
 	}
-	return fmt.Sprintf("%s v%d", i.Method, i.DeploymentVersion)
+	return fmt.Sprintf("%s v%d", info.Method, info.DeploymentVersion)
 }
 
 // WorkText is like MethodText, but also names the work of other tasks, and adds the name of a
-// timer.
-func WorkText(i *tasks.Info) string {
-	if i.Timer != "" {
-		return fmt.Sprintf("%s (timer %s)", MethodText(i), i.Timer)
+// timer. A task without a kind, such as that of "farm set", is a "change".
+func WorkText(info *tasks.Info) string {
+	if info.Timer != "" {
+		return fmt.Sprintf("%s (timer %s)", MethodText(info), info.Timer)
 	}
-	return cmp.Or(MethodText(i), i.Handler, i.Kind, "change")
+	return cmp.Or(MethodText(info), info.Handler, info.Kind, "change")
 }

@@ -45,50 +45,50 @@ type DeployedVersionJSON struct {
 }
 
 // Deployment returns the JSON form of a deployment.
-func Deployment(i *tasks.DeploymentInfo) DeploymentJSON {
-	d := DeploymentJSON{Pattern: i.Pattern, DeployedVersionJSON: deployedVersion(i), Unchanged: i.Unchanged, Warnings: i.Warnings, Overridden: i.Overridden}
-	d.Reads = Reads(i)
+func Deployment(info *tasks.DeploymentInfo) DeploymentJSON {
+	d := DeploymentJSON{Pattern: info.Pattern, DeployedVersionJSON: deployedVersion(info), Unchanged: info.Unchanged, Warnings: info.Warnings, Overridden: info.Overridden}
+	d.Reads = Reads(info)
 	d.Signatures = map[string]string{}
-	for method, s := range i.Signatures {
+	for method, s := range info.Signatures {
 		d.Signatures[method] = s.Text
 	}
-	for _, earlier := range i.Earlier {
+	for _, earlier := range info.Earlier {
 		d.Earlier = append(d.Earlier, deployedVersion(earlier))
 	}
 	return d
 }
 
-func deployedVersion(i *tasks.DeploymentInfo) DeployedVersionJSON {
+func deployedVersion(info *tasks.DeploymentInfo) DeployedVersionJSON {
 	return DeployedVersionJSON{
-		Version: i.Version, Created: Time(i.Created), By: i.By, Source: i.Source, Restores: i.Restores, Methods: i.Methods,
-		Commit: i.Commit, Type: i.Type, Together: i.Together, Slots: i.Slots,
-		Archs: i.Archs, ProgramBytes: i.ProgramBytes, SharedBytes: i.SharedBytes,
-		Uses: i.Grants, Args: i.Args, Labels: i.Labels, CPUs: i.CPUs, Memory: i.Memory, Resources: i.Resources,
+		Version: info.Version, Created: Time(info.Created), By: info.By, Source: info.Source, Restores: info.Restores, Methods: info.Methods,
+		Commit: info.Commit, Type: info.Type, Together: info.Together, Slots: info.Slots,
+		Archs: info.Archs, ProgramBytes: info.ProgramBytes, SharedBytes: info.SharedBytes,
+		Uses: info.Grants, Args: info.Args, Labels: info.Labels, CPUs: info.CPUs, Memory: info.Memory, Resources: info.Resources,
 	}
 }
 
 // DeploymentSettings calls line with the name and the text of each setting of a version. The text
 // of an absent one is "".
-func DeploymentSettings(i *tasks.DeploymentInfo, line func(name, text string)) {
-	line("program", SizeText(i.ProgramBytes)+" for "+strings.Join(i.Archs, " and "))
-	line("shared", SizeText(i.SharedBytes))
-	line("uses", strings.Join(i.Grants, ", "))
-	if i.Slots > 0 {
-		line("slots", strconv.Itoa(i.Slots))
+func DeploymentSettings(info *tasks.DeploymentInfo, line func(name, text string)) {
+	line("program", SizeText(info.ProgramBytes)+" for "+strings.Join(info.Archs, " and "))
+	line("shared", SizeText(info.SharedBytes))
+	line("uses", strings.Join(info.Grants, ", "))
+	if info.Slots > 0 {
+		line("slots", strconv.Itoa(info.Slots))
 	}
-	for _, arg := range kinds.FormatLabels(i.Args) {
+	for _, arg := range kinds.FormatLabels(info.Args) {
 		line("arg", arg)
 	}
-	for _, l := range taskopts.Of(i).Lines() {
+	for _, l := range taskopts.Of(info).Lines() {
 		line(l.Name, l.Text)
 	}
 }
 
 // VersionText returns the number of a version, and for a rollback also the version that it repeats.
-func VersionText(i *tasks.DeploymentInfo) string {
-	text := strconv.FormatUint(i.Version, 10)
-	if i.Restores != 0 {
-		text += " (rollback to " + strconv.FormatUint(i.Restores, 10) + ")"
+func VersionText(info *tasks.DeploymentInfo) string {
+	text := strconv.FormatUint(info.Version, 10)
+	if info.Restores != 0 {
+		text += " (rollback to " + strconv.FormatUint(info.Restores, 10) + ")"
 	}
 	return text
 }

@@ -8,15 +8,15 @@ import (
 	"farm/tasks"
 )
 
-// CheckKeyOwner checks a submission t whose unique key is held by another task, the owner. It
-// returns a conflict if the owner has another handler, because its result must then not be shown as
-// the result of t.
+// CheckKeyOwner checks a submission t that has created no task, because another task, the owner,
+// holds its unique key. It returns a conflict if the owner has another handler, because the result
+// of the owner must then not be shown as the result of t.
 func CheckKeyOwner(ctx context.Context, owner *tasks.Submitted, t *tasks.Task) error {
-	i, err := owner.Get(ctx)
+	info, err := owner.Get(ctx)
 	if err != nil {
 		return err
 	}
-	if text := kinds.OtherOwner(t.Unique.Key, t.Handler, i.ID, i.Handler); text != "" {
+	if text := kinds.OtherOwner(t.Unique.Key, t.Handler, info.ID, info.Handler); text != "" {
 		return fmt.Errorf("%w: %s", tasks.ErrConflict, text)
 	}
 	return nil

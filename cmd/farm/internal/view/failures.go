@@ -17,20 +17,22 @@ const noReceiver = "?"
 // have failed only because the step has not succeeded in their receiver share one last line.
 func FailedMessages(r *tasks.StepReport) []string {
 	// In these namespaces, the step's task has not succeeded, or its outcome is unknown.
-	failed, lackingParts := r.Messages.Failed, slices.Concat(r.Unchanged, r.Unknown)
-	var waiting []string
-	others := slices.DeleteFunc(slices.Clone(failed), func(e *tasks.NamespaceError) bool {
-		reason, ok := errors.AsType[*tasks.TaskError](e)
-		missesPart := ok && reason.Kind == "dependency" && slices.Contains(lackingParts, e.Namespace)
-		if missesPart && !slices.Contains(waiting, e.Namespace) {
-			waiting = append(waiting, e.Namespace)
+	incomplete := slices.Concat(r.Unchanged, r.Unknown)
+	var blockedReceivers []string
+	var others []*tasks.NamespaceError
+	for _, failure := range r.Messages.Failed {
+		reason, ok := errors.AsType[*tasks.TaskError](failure)
+		isBlocked := ok && reason.Kind == "dependency" && slices.Contains(incomplete, failure.Namespace)
+		if !isBlocked {
+			others = append(others, failure)
+		} else if !slices.Contains(blockedReceivers, failure.Namespace) {
+			blockedReceivers = append(blockedReceivers, failure.Namespace)
 		}
-		return missesPart
-	})
+	}
 	lines := failureLines(others, "messages", "to")
-	if len(waiting) > 0 {
+	if len(blockedReceivers) > 0 {
 		const text = "the messages to %s have not run, because the step has not succeeded there; the command that completes the step delivers them"
-		lines = append(lines, fmt.Sprintf(text, group.Selection(waiting)))
+		lines = append(lines, fmt.Sprintf(text, group.Selection(blockedReceivers)))
 	}
 	return lines
 }
@@ -39,9 +41,9 @@ func FailedMessages(r *tasks.StepReport) []string {
 func LoopFailures(l *tasks.Loop) []string { return failureLines(l.Failed, "tasks", "in") }
 
 // failureLines returns the first failure with each different error, and names the other namespaces
-// that have the same error.
+// that have the same error, as in "(and further messages to a{1..3})".
 func failureLines(failed []*tasks.NamespaceError, noun, preposition string) (lines []string) {
-	receivers := map[string][]string{}
+	receivers := map[string][]string{} // the namespaces, by reason
 	reason := func(e *tasks.NamespaceError) string { return fmt.Sprint(errors.Unwrap(e.Err)) }
 	for _, e := range failed {
 		receivers[reason(e)] = append(receivers[reason(e)], e.Namespace)
@@ -53,7 +55,7 @@ func failureLines(failed []*tasks.NamespaceError, noun, preposition string) (lin
 		case len(names) > 1:
 			lines = append(lines, fmt.Sprintf("%s (and further %s%s)", failureText(e), noun, receiverPhrase(preposition, names[1:])))
 		}
-		delete(receivers, reason(e))
+		delete(receivers, reason(e)) // later failures with this reason get no line
 	}
 	return lines
 }

@@ -23,14 +23,17 @@ type StragglerJSON struct {
 
 func jobWorkers(j *tasks.Job) (list []JobWorkerJSON) {
 	for _, w := range j.Workers() {
-		list = append(list, JobWorkerJSON{w.ID, w.Done, w.Failures, w.Mean.Seconds(), w.Rests})
+		list = append(list, JobWorkerJSON{ID: w.ID, Done: w.Done, Failures: w.Failures, MeanSeconds: w.Mean.Seconds(), Rests: w.Rests})
 	}
 	return list
 }
 
 func stragglers(j *tasks.Job) (list []StragglerJSON) {
 	for _, s := range j.Stragglers() {
-		list = append(list, StragglerJSON{s.Task, s.Worker, s.First, s.Inputs, s.Age.Seconds(), s.Typical.Seconds()})
+		list = append(list, StragglerJSON{
+			Task: s.Task, Worker: s.Worker, Position: s.First, Inputs: s.Inputs,
+			Seconds: s.Age.Seconds(), TypicalSeconds: s.Typical.Seconds(),
+		})
 	}
 	return list
 }

@@ -104,47 +104,55 @@ type ErrorJSON struct {
 	Stack   []string `json:"stack,omitempty" about:"stack of a panic, innermost function first"`
 }
 
-// optionsOfInfo copies the options that a task has in lists too.
+// optionsOfInfo copies the options that are fields of tasks.Info itself. A task from a list has
+// only these, and lacks Info.Options.
 var optionsOfInfo = taskopts.NewCopier[taskopts.Values, tasks.Info]()
 
 // Task returns the object for a task.
-func Task(i *tasks.Info) TaskJSON {
-	t := TaskJSON{ID: i.ID, Namespace: i.Namespace, Job: i.Job, Parent: i.Parent, By: i.By, Kind: i.Kind, Handler: i.Handler, State: i.State, Attempt: i.Attempt, Worker: i.Worker, Value: i.Value, Type: i.Type,
-		Results: i.Results, Causes: i.Causes, Submitted: Time(i.Submitted), Started: Time(i.Started), Finished: Time(i.Finished),
-		Waiting: i.Waiting, Alone: i.Alone, Imports: i.Imports, RerunBy: i.RerunBy, Blocked: i.Blocked, NotBefore: Time(i.NotBefore), Awaits: i.Awaits}
-	t.CheckpointBytes, t.CheckpointSaved = i.CheckpointBytes, Time(i.CheckpointSaved)
-	t.ReusedFrom, t.RanAt = i.ReusedFrom, Time(i.RanAt)
-	t.Method, t.DeploymentVersion = i.Method, i.DeploymentVersion
-	t.Source = i.Source
-	t.Cautions, t.RetryRefusal, t.KeySince = i.Cautions, i.RetryRefusal, i.KeySince
-	t.Timer, t.RepliesTo, t.Reply = i.Timer, i.RepliesTo, i.Reply
-	t.UsageJSON, t.Uses, t.CreatedBytes, t.Discarded = usageJSON(i.Usage), i.Grants, i.CreatedBytes, i.Discarded
-	t.Notice = i.Notice
-	for _, step := range i.Slow {
-		t.Slow = append(t.Slow, SlowJSON(step))
+func Task(info *tasks.Info) TaskJSON {
+	out := TaskJSON{
+		ID: info.ID, Namespace: info.Namespace, Job: info.Job, Parent: info.Parent, By: info.By, Source: info.Source,
+		Timer: info.Timer, RepliesTo: info.RepliesTo, Reply: info.Reply, Imports: info.Imports, RerunBy: info.RerunBy,
+		Kind: info.Kind, Handler: info.Handler, Method: info.Method, DeploymentVersion: info.DeploymentVersion,
+		State: info.State, Attempt: info.Attempt, Worker: info.Worker, Causes: info.Causes,
+		Value: info.Value, Type: info.Type, Results: info.Results, Missing: info.Missing, Error: errorJSON(info.Error),
+		Submitted: Time(info.Submitted), Started: Time(info.Started), Finished: Time(info.Finished),
+		Waiting: info.Waiting, Alone: info.Alone, Blocked: info.Blocked, NotBefore: Time(info.NotBefore), Awaits: info.Awaits,
+		Cautions: info.Cautions, RetryRefusal: info.RetryRefusal, KeySince: info.KeySince,
+		CheckpointBytes: info.CheckpointBytes, CheckpointSaved: Time(info.CheckpointSaved),
+		UsageJSON: usageJSON(info.Usage), Uses: info.Grants, CreatedBytes: info.CreatedBytes, Discarded: info.Discarded,
+		ReusedFrom: info.ReusedFrom, RanAt: Time(info.RanAt), Notice: info.Notice,
+		Duplicate: info.Duplicate, DuplicateSubtasks: info.DuplicateSubtasks,
 	}
-	t.Duplicate, t.DuplicateSubtasks = i.Duplicate, i.DuplicateSubtasks
-	for _, e := range EarlierUsage(i) {
-		t.Earlier = append(t.Earlier, EarlierJSON{e.Number, usageJSON(e.Usage)})
+	for _, slow := range info.Slow {
+		out.Slow = append(out.Slow, SlowJSON(slow))
 	}
-	options := taskopts.Of(i.Options)
-	optionsOfInfo.Copy(options, i)
-	options.Unique.Key = i.UniqueKey
-	t.JSON = options.JSON()
-	if i.State.Final() { // the output is known only after the end
-		t.Stdout, t.Stderr = &i.Stdout, &i.Stderr
-		t.StdoutGap, t.StderrGap = unkeptBytes(i.StdoutCut, i.StdoutBytes, i.Stdout), unkeptBytes(i.StderrCut, i.StderrBytes, i.Stderr)
-		t.StdoutEnd, t.StderrEnd = i.StdoutEnd, i.StderrEnd
-		t.StdoutCut, t.StderrCut = i.StdoutCut, i.StderrCut
+	for _, attempt := range EarlierUsage(info) {
+		out.Earlier = append(out.Earlier, EarlierJSON{Attempt: attempt.Number, UsageJSON: usageJSON(attempt.Usage)})
 	}
-	if p := i.Progress; p != nil {
-		t.Progress = &ProgressJSON{p.Done, p.Total, p.Message}
+	options := taskopts.Of(info.Options)
+	optionsOfInfo.Copy(options, info)
+	options.Unique.Key = info.UniqueKey
+	out.JSON = options.JSON()
+	if info.State.Final() { // the output is known only after the end
+		out.Stdout, out.Stderr = &info.Stdout, &info.Stderr
+		out.StdoutGap = unkeptBytes(info.StdoutCut, info.StdoutBytes, info.Stdout)
+		out.StderrGap = unkeptBytes(info.StderrCut, info.StderrBytes, info.Stderr)
+		out.StdoutEnd, out.StderrEnd = info.StdoutEnd, info.StderrEnd
+		out.StdoutCut, out.StderrCut = info.StdoutCut, info.StderrCut
 	}
-	t.Missing = i.Missing
-	if e := i.Error; e != nil {
-		t.Error = &ErrorJSON{e.Kind, e.Message, e.Stack}
+	if p := info.Progress; p != nil {
+		out.Progress = &ProgressJSON{Done: p.Done, Total: p.Total, Message: p.Message}
 	}
-	return t
+	return out
+}
+
+// errorJSON returns the object for an error, or nil for nil.
+func errorJSON(e *tasks.TaskError) *ErrorJSON {
+	if e == nil {
+		return nil
+	}
+	return &ErrorJSON{Kind: e.Kind, Message: e.Message, Stack: e.Stack}
 }
 
 // unkeptBytes returns the number of bytes of an output that farm has not kept, or -1 if it is
@@ -153,7 +161,7 @@ func unkeptBytes(cut bool, wrote int64, kept string) int64 {
 	switch {
 	case !cut:
 		return 0
-	case wrote == 0:
+	case wrote == 0: // a task that an early release has stored lacks the number
 		return -1
 	}
 	return wrote - int64(len(kept))
@@ -361,10 +369,16 @@ type CountsJSON struct {
 
 // Status returns the object for a confirmed status.
 func Status(s *tasks.Status) StatusJSON {
-	out := StatusJSON{Leader: s.Leader, Term: s.Term, Nodes: []NodeJSON{}, Workers: []WorkerJSON{}, Tasks: CountsJSON(s.Tasks), Queues: []QueueJSON{}, Level: s.Level, HeldBackBy: s.HeldBackBy, Confirmed: true, Full: s.Full, Security: string(s.Security.Mode)}
-	out.RestoredFrom, out.FileRoom = Time(s.RestoredFrom), s.FileRoom
+	out := StatusJSON{
+		Leader: s.Leader, Term: s.Term, Tasks: CountsJSON(s.Tasks), Level: s.Level, HeldBackBy: s.HeldBackBy, Confirmed: true,
+		Full: s.Full, Security: string(s.Security.Mode), RestoredFrom: Time(s.RestoredFrom), FileRoom: s.FileRoom,
+		Nodes: []NodeJSON{}, Workers: []WorkerJSON{}, Queues: []QueueJSON{}, // [] instead of null
+	}
 	if r := s.Retention; r != nil {
-		out.Retention = &RetentionJSON{int64(r.Usual.Seconds()), int64(r.Tasks.Seconds()), int64(r.Jobs.Seconds()), int64(r.Failed.Seconds())}
+		out.Retention = &RetentionJSON{
+			Usual: int64(r.Usual.Seconds()), Tasks: int64(r.Tasks.Seconds()),
+			Jobs: int64(r.Jobs.Seconds()), Failed: int64(r.Failed.Seconds()),
+		}
 	}
 	for _, p := range s.Problems {
 		out.Problems = append(out.Problems, ProblemJSON(p))
@@ -490,9 +504,11 @@ func Failure(f *tasks.InputError) FailureJSON {
 	if e == nil {
 		e = &tasks.TaskError{}
 	}
-	return FailureJSON{f.Task, f.Position, f.Input, f.Fold, f.Joined, &ErrorJSON{e.Kind, e.Message, e.Stack}}
+	return FailureJSON{Task: f.Task, Position: f.Position, Input: f.Input, Fold: f.Fold, Joined: f.Joined, Error: errorJSON(e)}
 }
 
+// maxFailures returns the number of inputs that may fail without stopping a job, or nil for any
+// number. Job.StopAfter also counts the failure that stops the job.
 func maxFailures(j *tasks.Job) *int {
 	if j.StopAfter == 0 {
 		return nil
@@ -559,9 +575,13 @@ type QueueKeyJSON struct {
 
 // Queue returns the object for a queue.
 func Queue(q *tasks.Queue) QueueJSON {
-	out := QueueJSON{q.Name, q.Paused, q.Waiting, q.Running, q.Delayed, nil, q.By, q.Limited, q.Concurrency, q.Rate.String(), q.Rate.Burst,
-		q.KeyConcurrency, q.KeyRate.String(), q.KeyRate.Burst, q.Keys, nil}
-	if q.Parked >= 0 {
+	out := QueueJSON{
+		Name: q.Name, Paused: q.Paused, By: q.By, Keys: q.Keys,
+		Waiting: q.Waiting, Running: q.Running, Delayed: q.Delayed, Limited: q.Limited,
+		Concurrency: q.Concurrency, Rate: q.Rate.String(), Burst: q.Rate.Burst,
+		KeyConcurrency: q.KeyConcurrency, KeyRate: q.KeyRate.String(), KeyBurst: q.KeyRate.Burst,
+	}
+	if q.Parked >= 0 { // -1 if the farm does not count them
 		out.Parked = new(q.Parked)
 	}
 	for _, k := range q.Busiest {
@@ -626,21 +646,21 @@ type TemplateJSON struct {
 	taskopts.JSON
 }
 
-func jsonTemplate(i *tasks.ScheduleInfo) TemplateJSON {
-	t := &i.Task
-	return TemplateJSON{Namespace: t.Namespace, Source: t.Source, Engine: t.Engine, Handler: t.Handler, Uses: t.Grants, ProcessJSON: ScheduledProcess(i),
+func jsonTemplate(info *tasks.ScheduleInfo) TemplateJSON {
+	t := &info.Task
+	return TemplateJSON{Namespace: t.Namespace, Source: t.Source, Engine: t.Engine, Handler: t.Handler, Uses: t.Grants, ProcessJSON: ScheduledProcess(info),
 		Args: t.Args, Files: slices.Sorted(maps.Keys(t.Files)), JSON: taskopts.Of(t).JSON()}
 }
 
-// Schedule returns the object for a schedule, or nil if i is nil.
-func Schedule(i *tasks.ScheduleInfo) any {
-	if i == nil {
+// Schedule returns the object for a schedule, or nil if info is nil.
+func Schedule(info *tasks.ScheduleInfo) any {
+	if info == nil {
 		return nil
 	}
-	return ScheduleJSON{Name: i.Name, Spec: i.Spec, Zone: i.Zone, CatchUp: i.CatchUp, Paused: i.Paused,
-		Created: Time(i.Created), Next: Time(i.Next), Last: Time(i.Last), LastTask: i.LastTask, Submitted: i.Submitted,
-		Problem: i.Problem, By: i.By, Expires: Time(i.TokenExpires), Skipped: i.Skipped, LastSkip: i.LastSkip,
-		TemplateJSON: jsonTemplate(i)}
+	return ScheduleJSON{Name: info.Name, Spec: info.Spec, Zone: info.Zone, CatchUp: info.CatchUp, Paused: info.Paused,
+		Created: Time(info.Created), Next: Time(info.Next), Last: Time(info.Last), LastTask: info.LastTask, Submitted: info.Submitted,
+		Problem: info.Problem, By: info.By, Expires: Time(info.TokenExpires), Skipped: info.Skipped, LastSkip: info.LastSkip,
+		TemplateJSON: jsonTemplate(info)}
 }
 
 // VerifyJSON is the result of "farm verify".

@@ -80,7 +80,8 @@ func ParseStoreEvery(text string) (time.Duration, error) {
 	return d, nil
 }
 
-// LoopProgress returns the text beside the bar of a loop's rounds. figures can be empty.
+// LoopProgress returns the text after the progress bar of a loop, which ends with numbers such as
+// "3/10". figures has the rate and the remaining time, and can be empty.
 func LoopProgress(l *tasks.Loop, figures string) string {
 	switch {
 	case l.Problem != "":
@@ -114,9 +115,10 @@ func LoopSummary(l *tasks.Loop) string {
 	return fmt.Sprintf("loop %s runs round %d of %d", l.ID, l.Done+1, l.Rounds)
 }
 
-// LoopWarning returns a warning for a user who runs other code in the namespaces of a loop, or "".
-// It warns if the loop has failed, or is not Steerable. A steerable loop lets other code wait for
-// the end of a round. Like MessageWarning, it fails only if the farm does not answer.
+// LoopWarning returns a warning for a user who runs other code in the named namespaces, or "". It
+// warns if one of them belongs to a loop that has failed, or that runs but is not Steerable. A
+// steerable loop lets other code wait for the end of a round, so that code sees whole rounds. The
+// warning is only advice, so LoopWarning fails only if the farm does not answer.
 //
 // id is the ID of the other code, and can be empty. Code that has already succeeded with that ID
 // gets no warning, because farm skips it. That happens to the setup of a script that starts again.
@@ -152,19 +154,19 @@ func hasRun(ctx context.Context, c *tasks.Client, id string, names []string) boo
 
 // otherCodeWarning returns the text of LoopWarning.
 func otherCodeWarning(l *tasks.Loop) string {
-	const ofRound = "warning: %s, so new code sees and changes the values of an unfinished round"
+	const unfinishedRound = "warning: %s, so new code sees and changes the values of an unfinished round"
 	switch {
 	case l.StoreEvery > 0 && l.State == tasks.Running:
 		const text = "warning: loop %s runs in these namespaces, so new code waits for a store, and its changes affect the later rounds"
 		return fmt.Sprintf(text, l.ID)
 	case hasUnstoredRounds(l):
 		return "warning: " + LoopSummary(l)
-	case l.State == tasks.Failed && l.StoreEvery > 0 && l.RunningRound == l.Done: // nothing of the failed round is left
-		return ""
+	case l.State == tasks.Failed && l.StoreEvery > 0 && l.RunningRound == l.Done:
+		return "" // no round has begun since the last store, so nothing of the failed round is left
 	case l.State == tasks.Failed && l.Messages > 0:
 		// Otherwise a repair with --messages would wait without any explanation.
-		return fmt.Sprintf(ofRound+"; the loop withholds messages until it continues, and a new message with the same sender and receiver waits behind them",
+		return fmt.Sprintf(unfinishedRound+"; the loop withholds messages until it continues, and a new message with the same sender and receiver waits behind them",
 			LoopSummary(l))
 	}
-	return fmt.Sprintf(ofRound, LoopSummary(l))
+	return fmt.Sprintf(unfinishedRound, LoopSummary(l))
 }

@@ -58,17 +58,3 @@ func MissingFiles(id string, round int) string {
 		"only for 7 days after its end, on low disks only until a client has received them, "+
 		"and below feature level 10 only those of the last round", id, round)
 }
-
-// Untold returns the lines that neither Next nor Untold has returned before.
-func (n *LoopNews) Untold(lines []string) (untold []string) {
-	if n.told == nil {
-		n.told = map[string]bool{}
-	}
-	for _, line := range lines {
-		if !n.told[line] {
-			n.told[line] = true
-			untold = append(untold, line)
-		}
-	}
-	return untold
-}

@@ -14,7 +14,8 @@ import (
 // store.
 
 // hasUnstoredRounds reports whether a loop has run rounds that its namespaces do not show yet, or
-// has failed after such rounds.
+// has failed after such rounds. Round Done+1 directly follows the last store, so it does not count
+// before its own store begins.
 func hasUnstoredRounds(l *tasks.Loop) bool {
 	switch {
 	case l.StoreEvery == 0:
@@ -65,8 +66,8 @@ func LoopLosses(l *tasks.Loop) string {
 	return fmt.Sprintf("%d; the newest: %s", l.Losses, l.LastLoss)
 }
 
-// maxToldReasons limits the reasons for early stores that one LoopNews tells.
-const maxToldReasons = 10
+// maxReportedReasons limits the reasons for early stores that one LoopNews tells.
+const maxReportedReasons = 10
 
 // LoopNews finds the new events of a loop for a user who waits for it. The zero value is ready.
 type LoopNews struct {
@@ -74,27 +75,43 @@ type LoopNews struct {
 	// usual line.
 	OwnStop func(*tasks.Loop) string
 
-	hasBegun bool
-	losses   int
-	reasons  map[string]bool // the values of StoresBecause that the user has seen, without their digits
-	toldStop bool
-	told     map[string]bool // the lines that Untold has returned
+	hasBegun     bool            // Next has been called
+	losses       int             // the newest value of Loop.Losses that is no news
+	seenReasons  map[string]bool // the values of StoresBecause that the user has seen, without their digits
+	reportedStop bool
+	seenLines    map[string]bool // the lines that Untold has returned
 }
 
 // Next returns the lines for the events since the last call. Losses before the first call are no
 // news.
 func (n *LoopNews) Next(l *tasks.Loop) (lines []string) {
 	if !n.hasBegun {
-		n.hasBegun, n.losses, n.reasons = true, l.Losses, map[string]bool{}
+		n.hasBegun = true
+		n.losses = l.Losses
+		n.seenReasons = map[string]bool{}
 	}
 	if !l.HasDefaultInterval { // only a user who has set --store-every hears about stores
 		lines = n.newsOfStores(l)
 	}
-	if line := n.stopLine(l); line != "" && !n.toldStop {
-		n.toldStop = true
+	if line := n.stopLine(l); line != "" && !n.reportedStop {
+		n.reportedStop = true
 		lines = append(lines, line)
 	}
 	return append(lines, n.Untold(l.RoundWarnings)...)
+}
+
+// Untold returns the lines that neither Next nor Untold has returned before.
+func (n *LoopNews) Untold(lines []string) (untold []string) {
+	if n.seenLines == nil {
+		n.seenLines = map[string]bool{}
+	}
+	for _, line := range lines {
+		if !n.seenLines[line] {
+			n.seenLines[line] = true
+			untold = append(untold, line)
+		}
+	}
+	return untold
 }
 
 // newsOfStores returns the lines for new losses, and for new reasons to store early.
@@ -106,9 +123,9 @@ func (n *LoopNews) newsOfStores(l *tasks.Loop) (lines []string) {
 	// A reason can contain sizes of memory, which change with each round. So compare the reasons
 	// without their digits.
 	reason := strings.Join(strings.FieldsFunc(l.StoresBecause, unicode.IsDigit), "")
-	isNewReason := reason != "" && !n.reasons[reason]
-	if isNewReason && len(n.reasons) < maxToldReasons {
-		n.reasons[reason] = true
+	isNewReason := reason != "" && !n.seenReasons[reason]
+	if isNewReason && len(n.seenReasons) < maxReportedReasons {
+		n.seenReasons[reason] = true
 		lines = append(lines, fmt.Sprintf("loop %s stores more often than every %v, because %s", l.ID, l.StoreEvery, l.StoresBecause))
 	}
 	return lines

@@ -11,9 +11,12 @@ import (
 	"farm/tasks"
 )
 
+// A submission can repeat the ID of an existing task. This file helps to tell the user in which
+// options the two differ.
+
 // ComparableOptions returns the options of an existing task and of a request that repeats its ID,
 // both in the form in which the farm keeps them. The error is about the options of the request.
-func ComparableOptions(existing *tasks.Task, asked *taskopts.Values, isCommand bool) (has, wants *taskopts.Values, err error) {
+func ComparableOptions(existing *tasks.Task, asked *taskopts.Values, isCommand bool) (stored, requested *taskopts.Values, err error) {
 	var request api.Submit
 	if err := asked.FillRequest(&request); err != nil { // fills in the defaults
 		return nil, nil, err

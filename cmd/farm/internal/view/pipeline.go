@@ -69,23 +69,29 @@ func WaitsText(j *tasks.Job) string {
 
 // MissingTexts returns texts such as "2 failed" for the work of a job that has ended without a
 // result.
-func MissingTexts(j *tasks.Job) []string { return missingTexts(j, false) }
+func MissingTexts(j *tasks.Job) []string {
+	const withNoun = false
+	return missingTexts(j, withNoun)
+}
 
-// missingTexts is MissingTexts. With namesTasks, it says "2 tasks failed" instead of "2 failed",
-// which sets these numbers apart from the skipped ones, which count inputs.
-func missingTexts(j *tasks.Job, namesTasks bool) (texts []string) {
-	add := func(n uint64, namesTasks bool, what string) {
-		switch {
-		case n == 0:
-		case namesTasks:
-			texts = append(texts, fmt.Sprint(n, " ", present.Noun(n, "task"), " ", what))
-		default:
-			texts = append(texts, fmt.Sprint(n, " ", what))
+// missingTexts is MissingTexts. With withNoun, it says "2 tasks failed" instead of "2 failed". That
+// matters if a task has several inputs, because the number before "skipped" counts inputs.
+func missingTexts(j *tasks.Job, withNoun bool) (texts []string) {
+	countTasks := func(n uint64) string {
+		if withNoun {
+			return fmt.Sprint(n, " ", present.Noun(n, "task"))
 		}
+		return fmt.Sprint(n)
 	}
-	add(j.FailedTasks(), namesTasks, "failed")
-	add(j.Skipped, false, "skipped")
-	add(j.Cancelled+j.FoldCancelled, namesTasks, "cancelled")
+	if failed := j.FailedTasks(); failed > 0 {
+		texts = append(texts, countTasks(failed)+" failed")
+	}
+	if j.Skipped > 0 {
+		texts = append(texts, fmt.Sprint(j.Skipped, " skipped"))
+	}
+	if cancelled := j.Cancelled + j.FoldCancelled; cancelled > 0 {
+		texts = append(texts, countTasks(cancelled)+" cancelled")
+	}
 	return texts
 }
 
@@ -94,8 +100,8 @@ const maxStageWork = 30
 
 // PrintStages prints a line for each stage of a pipeline. The lines explain themselves, because a
 // pipe gets no headings.
-func PrintStages(io *console.Streams, stages []*tasks.Job) {
-	t := io.Table("STAGE", "STATE", "PROGRESS", "EARLIER", "RUNS").KeepReadable("PROGRESS", "RUNS", "EARLIER")
+func PrintStages(streams *console.Streams, stages []*tasks.Job) {
+	t := streams.Table("STAGE", "STATE", "PROGRESS", "EARLIER", "RUNS").KeepReadable("PROGRESS", "RUNS", "EARLIER")
 	for _, j := range stages {
 		t.Row(j.ID, j.State, StageProgress(j), EarlierText(j), text.Clip(cmp.Or(j.Command, j.Call), maxStageWork))
 	}
@@ -108,7 +114,7 @@ func StageProgress(j *tasks.Job) string {
 	if j.Reused > 0 {
 		parts = append(parts, fmt.Sprint(j.Reused, " reused"))
 	}
-	hasBatches := j.Inputs > j.Total
+	hasBatches := j.Inputs > j.Total // Total counts tasks
 	parts = append(parts, missingTexts(j, hasBatches)...)
 	if waits := WaitsText(j); waits != "" {
 		parts = append(parts, waits)

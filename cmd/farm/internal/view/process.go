@@ -27,13 +27,16 @@ type ProcessJSON struct {
 
 // Process returns the object for the program or command of a task.
 func Process(in *tasks.TaskInput) ProcessJSON {
-	return ProcessJSON{in.Input, in.Call, in.Inputs, in.Argv, in.Command, in.Env, in.Archs, in.ProgramBytes, in.SharedBytes, in.InputBytes, in.KeepFiles}
+	return ProcessJSON{
+		Input: in.Input, Call: in.Call, Inputs: in.Inputs, Argv: in.Argv, Command: in.Command, Env: in.Env, Archs: in.Archs,
+		ProgramBytes: in.ProgramBytes, SharedBytes: in.SharedBytes, InputBytes: in.InputBytes, KeepFiles: in.KeepFiles,
+	}
 }
 
 // ScheduledProcess returns the object for the task of a schedule.
-func ScheduledProcess(i *tasks.ScheduleInfo) ProcessJSON {
-	t := &i.Task
-	p := ProcessJSON{Input: t.Input, Call: t.Call, Inputs: t.Inputs, Argv: t.Argv, Command: t.Command, Env: t.Env, SharedBytes: i.SharedBytes, KeepFiles: t.KeepFiles}
+func ScheduledProcess(info *tasks.ScheduleInfo) ProcessJSON {
+	t := &info.Task
+	p := ProcessJSON{Input: t.Input, Call: t.Call, Inputs: t.Inputs, Argv: t.Argv, Command: t.Command, Env: t.Env, SharedBytes: info.SharedBytes, KeepFiles: t.KeepFiles}
 	if t.Program != nil {
 		p.Archs, p.ProgramBytes = t.Program.Archs(), t.Program.Size()
 	}
@@ -79,9 +82,5 @@ type OutcomeJSON struct {
 
 // Outcome returns the object for a finished input.
 func Outcome(r tasks.InputResult) OutcomeJSON {
-	o := OutcomeJSON{Input: r.Input, Result: r.Value}
-	if e := r.Error; e != nil {
-		o.Error = &ErrorJSON{e.Kind, e.Message, e.Stack}
-	}
-	return o
+	return OutcomeJSON{Input: r.Input, Result: r.Value, Error: errorJSON(r.Error)}
 }

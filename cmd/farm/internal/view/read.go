@@ -18,17 +18,17 @@ type ReadJSON struct {
 }
 
 // Read converts the outcome of a successful read. It returns an error if the result has no JSON.
-func Read(i *tasks.Info) (ReadJSON, error) {
-	if i.Missing != "" {
-		return ReadJSON{}, fmt.Errorf("the result of %s in %s has no JSON: %s", i.Method, i.Namespace, i.Missing)
+func Read(info *tasks.Info) (ReadJSON, error) {
+	if info.Missing != "" {
+		return ReadJSON{}, fmt.Errorf("the result of %s in %s has no JSON: %s", info.Method, info.Namespace, info.Missing)
 	}
-	return ReadJSON{Namespace: i.Namespace, Method: i.Method, DeploymentVersion: i.DeploymentVersion, Value: i.Value, Stdout: i.Stdout, Stderr: i.Stderr}, nil
+	return ReadJSON{Namespace: info.Namespace, Method: info.Method, DeploymentVersion: info.DeploymentVersion, Value: info.Value, Stdout: info.Stdout, Stderr: info.Stderr}, nil
 }
 
 // Reads returns the sorted methods of a deployment that permit reads.
-func Reads(i *tasks.DeploymentInfo) (methods []string) {
-	for _, name := range i.Methods {
-		if i.Signatures[name].Read {
+func Reads(info *tasks.DeploymentInfo) (methods []string) {
+	for _, name := range info.Methods {
+		if info.Signatures[name].Read {
 			methods = append(methods, name)
 		}
 	}

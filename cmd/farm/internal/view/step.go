@@ -13,6 +13,9 @@ import (
 	"farm/tasks"
 )
 
+// This file has the texts about a step, which runs the same code in each namespace of a group. A
+// step can take effect in only some of them, and the flag --resume then completes it in the others.
+
 // StepOutcome returns one line that says where an incomplete step has taken effect.
 func StepOutcome(r *tasks.StepReport) string {
 	var parts []string
@@ -57,20 +60,21 @@ func IsComplete(r *tasks.StepReport) bool {
 // IsIDConflict reports whether the farm has refused a task, because its ID belongs to other work.
 // The caller must then not advise --resume, which would complete the earlier step with other code.
 func IsIDConflict(err error) bool {
-	_, hasRun := errors.AsType[*tasks.TaskError](err)
+	_, isTaskFailure := errors.AsType[*tasks.TaskError](err)
 	isOfOtherToken := errors.Is(err, tasks.ErrDenied) && warning.IsUsedID(err)
-	return !hasRun && (errors.Is(err, tasks.ErrConflict) || isOfOtherToken)
+	return !isTaskFailure && (errors.Is(err, tasks.ErrConflict) || isOfOtherToken)
 }
 
-// Resumed returns the view for a value of --resume, or nil if that is empty.
-func Resumed(ctx context.Context, c *tasks.Client, rest string) (*tasks.View, error) {
-	switch rest {
+// Resumed returns the group of namespaces that a value of --resume selects, or nil if the value is
+// empty.
+func Resumed(ctx context.Context, c *tasks.Client, selection string) (*tasks.View, error) {
+	switch selection {
 	case "":
 		return nil, nil
 	case NoNamespaces:
 		return c.View(), nil
 	}
-	return c.Select(ctx, rest)
+	return c.Select(ctx, selection)
 }
 
 // MessageProgress describes the messages for which a step waits. It returns "" if there are none.
@@ -81,54 +85,54 @@ func MessageProgress(due, failed int) string {
 	return fmt.Sprintf("messages: %d unfinished, %d failed", due, failed)
 }
 
-// MessageWarning returns one line for the reader of namespaces with an unfinished step or loop, or
-// with due (unfinished) or failed messages, or "". For one namespace, the line suggests the given
-// command for running steps. The warning is only advice, so the function fails only if the farm
-// does not answer.
+// MessageWarning returns a warning for a user who reads namespaces in which a step or a loop is
+// unfinished, or whose messages are due (unfinished) or have failed. Otherwise it returns "". For
+// one namespace, the warning suggests the given command with --messages. The warning is only
+// advice, so the function fails only if the farm does not answer.
 func MessageWarning(ctx context.Context, v *tasks.View, command string) (string, error) {
-	m, err := v.Messages(ctx)
+	messages, err := v.Messages(ctx)
 	if errors.Is(err, tasks.ErrUnavailable) {
 		return "", err
 	}
 	// HalfRounds has the loops of which a reader can see a part of an unfinished round.
-	if len(m.HalfRounds) > 0 {
-		return warning.UnfinishedLoop(m.HalfRounds[0], m.StoredRounds, ""), nil
+	if len(messages.HalfRounds) > 0 {
+		return warning.UnfinishedLoop(messages.HalfRounds[0], messages.StoredRounds, ""), nil
 	}
 	var facts []string
-	if m.Cells > 0 { // the namespaces in which the task of a step is unfinished
-		facts = append(facts, fmt.Sprintf("a step is unfinished in %d of %d namespaces", m.Cells, len(v.Names())))
+	if messages.Cells > 0 { // the namespaces in which the task of a step is unfinished
+		facts = append(facts, fmt.Sprintf("a step is unfinished in %d of %d namespaces", messages.Cells, len(v.Names())))
 	}
-	if m.Due > 0 {
-		facts = append(facts, fmt.Sprintf("messages are due in %d of %d namespaces", m.Due, len(v.Names())))
+	if messages.Due > 0 {
+		facts = append(facts, fmt.Sprintf("messages are due in %d of %d namespaces", messages.Due, len(v.Names())))
 	}
-	if len(m.Failed) > 0 {
-		first, _, _ := strings.Cut(m.Failed[0].Error(), "\n")
+	if len(messages.Failed) > 0 {
+		first, _, _ := strings.Cut(messages.Failed[0].Error(), "\n")
 		facts = append(facts, fmt.Sprintf("a message has failed (%.200s)", first))
 	}
 	if len(facts) == 0 {
 		return "", nil
 	}
-	if m.Due+len(m.Failed) == 0 {
+	if messages.Due+len(messages.Failed) == 0 { // the only fact is the unfinished step
 		return "warning: " + facts[0] + ", whose values can be from before that step", nil
 	}
-	warning := "warning: " + strings.Join(facts, ", and ")
+	text := "warning: " + strings.Join(facts, ", and ")
 	if len(v.Names()) > 1 { // in several namespaces, a step waits for its messages without --messages
-		return warning, nil
+		return text, nil
 	}
-	return fmt.Sprintf(`%s; with "%s --messages", a step in one namespace waits for its messages and reports their errors`, warning, command), nil
+	return fmt.Sprintf(`%s; with "%s --messages", a step in one namespace waits for its messages and reports their errors`, text, command), nil
 }
 
 // ReceiptText explains a task of which only the receipt is left: the record in its namespace that
 // the ID has succeeded. It returns "" for other tasks.
-func ReceiptText(i *tasks.Info) string {
-	if i.RanAt.IsZero() {
+func ReceiptText(info *tasks.Info) string {
+	if info.RanAt.IsZero() {
 		return ""
 	}
-	text := "the task has succeeded on " + warning.Date(i.RanAt) + ", and has expired since; its namespace remembers the ID"
-	if i.ResultGone {
+	text := "the task has succeeded on " + warning.Date(info.RanAt) + ", and has expired since; its namespace remembers the ID"
+	if info.ResultGone {
 		text += "; its value and output are gone"
 	}
-	if i.FilesGone {
+	if info.FilesGone {
 		text += "; its files are gone"
 	}
 	return text

@@ -21,15 +21,18 @@ func clockAhead(n tasks.NodeStatus) string {
 	return n.ClockAhead.Round(time.Second).String()
 }
 
-// LevelWaits names the nodes that prevent a higher feature level, and what must happen to
-// each of them.
+// LevelWaits names the nodes that prevent a higher feature level, and what must happen to each of
+// them, as in "n1 restarts without --hold-level and n2 answers".
 func LevelWaits(s *tasks.Status) string {
 	var nodes []string
 	for _, n := range s.Nodes {
+		if !slices.Contains(s.HeldBackBy, n.ID) {
+			continue
+		}
+		// If another node with the same version offers a higher level, a flag holds this one back.
+		offersMore := func(other tasks.NodeStatus) bool { return other.Version == n.Version && other.Level > n.Level }
 		switch {
-		case !slices.Contains(s.HeldBackBy, n.ID): // this node is no obstacle
-		// Another node with the same version offers a higher level, so a flag holds this one back.
-		case n.Version != "" && slices.ContainsFunc(s.Nodes, func(o tasks.NodeStatus) bool { return o.Version == n.Version && o.Level > n.Level }):
+		case n.Version != "" && slices.ContainsFunc(s.Nodes, offersMore):
 			nodes = append(nodes, n.ID+" restarts without --hold-level")
 		case n.Reachable:
 			nodes = append(nodes, fmt.Sprintf("%s, which runs %s, is upgraded", n.ID, cmp.Or(n.Version, "an older version")))
@@ -60,7 +63,7 @@ func LabelsOfNodes(s *tasks.Status) map[string]map[string]string {
 	return out
 }
 
-// ExpiryText returns the time at which a token expires, or a word if it has none.
+// ExpiryText returns the time at which a token expires, or "expired", "used" or "never".
 func ExpiryText(t *tasks.TokenInfo) string {
 	switch {
 	case t.Expired:
@@ -103,7 +106,8 @@ func DeclarationText(d tasks.DeclarationInfo) string {
 	if d.Kind != "import" {
 		return strings.TrimRight(d.Source, "\n")
 	}
-	if i := strings.LastIndexByte(d.Source, '/'); d.Source[i+1:] == d.Name {
+	// The source of an import is its path, whose last element is the default name.
+	if defaultName := d.Source[strings.LastIndexByte(d.Source, '/')+1:]; d.Name == defaultName {
 		return fmt.Sprintf("import %q", d.Source)
 	}
 	return fmt.Sprintf("import %s %q", d.Name, d.Source)

@@ -38,14 +38,14 @@ type ResourcesJSON struct {
 }
 
 func usageJSON(u tasks.Usage) UsageJSON {
-	return UsageJSON{float64(u.CPU) / float64(time.Second), u.PeakMemory}
+	return UsageJSON{CPUSeconds: float64(u.CPU) / float64(time.Second), PeakMemory: u.PeakMemory}
 }
 
 // EarlierUsage returns the attempts before the last one whose usage is known. Info.Earlier also has
 // the last attempt of a task that waits for a retry.
-func EarlierUsage(i *tasks.Info) (list []tasks.EarlierAttempt) {
-	for _, e := range i.Earlier {
-		if e.Number < i.Attempt && e.Usage != (tasks.Usage{}) {
+func EarlierUsage(info *tasks.Info) (list []tasks.EarlierAttempt) {
+	for _, e := range info.Earlier {
+		if e.Number < info.Attempt && e.Usage != (tasks.Usage{}) {
 			list = append(list, e)
 		}
 	}

@@ -18,16 +18,17 @@ import (
 // the wait in Slurm's queue. Only the time limit is certain, because a cluster can give whole cores
 // or whole machines. A value that this file cannot read counts as unknown, and Slurm judges it.
 
-// setting returns the value of an option, or else its default from the environment. ending is the
+// setting returns the value of an option, or else its default from the environment. suffix is the
 // name of that variable without the prefix SALLOC_ or SBATCH_.
-func (o Options) setting(long, short, ending string) string {
-	if value, has := o.value(long, short); has {
+func (o Options) setting(long, short, suffix string) string {
+	if value, ok := o.value(long, short); ok {
 		return value
 	}
-	return defaultOf(ending)
+	return defaultOf(suffix)
 }
 
-// timeText matches the forms of --time: days, and up to three further numbers.
+// timeText matches the forms of --time: M, M:S, H:M:S, D-H, D-H:M and D-H:M:S. The groups are the
+// days, and up to three further numbers.
 var timeText = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^(?:(\d{1,4})-)?(\d{1,6})(?::(\d{1,6}))?(?::(\d{1,6}))?$`)
 })
@@ -39,7 +40,8 @@ func (o Options) timeLimit() (limit time.Duration) {
 		return 0
 	}
 	units := []time.Duration{24 * time.Hour, time.Hour, time.Minute, time.Second}
-	if beginsWithMinutes := m[1] == "" && m[4] == ""; beginsWithMinutes {
+	days, thirdNumber := m[1], m[4]
+	if days == "" && thirdNumber == "" { // M or M:S
 		units = []time.Duration{0, time.Minute, time.Second, 0}
 	}
 	for i, unit := range units {
@@ -64,7 +66,7 @@ func (o Options) hasAny(names ...string) bool {
 		if strings.HasPrefix(name, "--") {
 			short = ""
 		}
-		if _, has := o.value(name, short); has {
+		if _, ok := o.value(name, short); ok {
 			return true
 		}
 	}
@@ -76,22 +78,27 @@ var sizeText = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^(\d{1,6})(?:([KMGT])B?)?$`)
 })
 
+// parseSize returns the bytes of a size such as "4G", or 0 if it cannot read the text.
 func parseSize(text string) int64 {
 	m := sizeText().FindStringSubmatch(strings.ToUpper(text))
 	if m == nil {
 		return 0
 	}
 	n, _ := strconv.ParseInt(m[1], 10, 64) // it has only digits
-	return n << (10 * (1 + strings.Index("KMGT", cmp.Or(m[2], "M"))))
+	unit := cmp.Or(m[2], "M")
+	powerOf1024 := 1 + strings.Index("KMGT", unit)
+	return n << (10 * powerOf1024)
 }
 
 // memory returns the bytes of memory, or 0.
 func (o Options) memory() int64 {
-	if whole, has := o.value("--mem", ""); has {
-		return parseSize(whole)
+	if perNode, ok := o.value("--mem", ""); ok {
+		return parseSize(perNode)
 	}
-	each, _ := o.value("--mem-per-cpu", "")
-	return min(parseSize(each), resources.MaxMemory/int64(max(o.cpus(), 1))) * int64(o.cpus())
+	perCPU, _ := o.value("--mem-per-cpu", "")
+	cpus := int64(o.cpus())
+	maxPerCPU := resources.MaxMemory / max(cpus, 1) // the product must not overflow
+	return min(parseSize(perCPU), maxPerCPU) * cpus
 }
 
 // gpuText matches the GPUs in the value of --gres. The group has their number, unless that is 1.
@@ -99,13 +106,15 @@ var gpuText = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^gpu(?::[^:,]*[^:,\d][^:,]*)?(?::(\d{1,4}))?$`)
 })
 
-// gpus returns the number of GPUs, or -1 if it is unknown.
+const unknownGPUs = -1
+
+// gpus returns the number of GPUs, or unknownGPUs.
 func (o Options) gpus() int {
 	gres := o.setting("--gres", "", "GRES")
 	count := cmp.Or(o.setting("--gpus", "-G", "GPUS"), o.setting("--gpus-per-node", "", "GPUS_PER_NODE"))
 	switch {
 	case o.setting("--gpus-per-task", "", "GPUS_PER_TASK") != "", o.hasAny("--gpus-per-socket", "--tres-per-task"):
-		return -1
+		return unknownGPUs
 	case count != "":
 		gres = "gpu:" + count
 	case gres == "":
@@ -113,7 +122,7 @@ func (o Options) gpus() int {
 	}
 	m := gpuText().FindStringSubmatch(gres)
 	if m == nil {
-		return -1
+		return unknownGPUs
 	}
 	n, _ := strconv.Atoi(cmp.Or(m[1], "1")) // it has only digits
 	return n
@@ -126,14 +135,16 @@ func (o Options) mayLack(t *tasks.Task) string {
 	}
 	cpus, memory, gpus := o.cpus(), o.memory(), o.gpus()
 	// A worker offers less memory than its allocation has, because it keeps a reserve.
-	offered, _ := offer.Machine{CPUs: o.LeastCPUs(), Memory: memory}.Complete(offer.Offer{}, 0, offer.WorkerReserve)
+	const defaultSlots = 0
+	machine := offer.Machine{CPUs: o.LeastCPUs(), Memory: memory}
+	offered, _ := machine.Complete(offer.Offer{}, defaultSlots, offer.WorkerReserve)
 	switch {
 	case cpus > 0 && t.CPUs > cpus:
 		return fmt.Sprintf("%d CPUs instead of %d", t.CPUs, cpus)
 	case memory > 0 && t.Memory > offered.Memory:
 		return fmt.Sprintf("%s of memory instead of the %s that a worker offers of %s", resources.FormatSize(t.Memory),
 			resources.FormatSize(offered.Memory), resources.FormatSize(memory))
-	case gpus >= 0 && t.Resources["gpu"] > gpus:
+	case gpus != unknownGPUs && t.Resources["gpu"] > gpus:
 		return fmt.Sprintf("gpu=%d instead of %d", t.Resources["gpu"], gpus)
 	}
 	return ""

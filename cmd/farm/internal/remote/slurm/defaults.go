@@ -7,7 +7,10 @@ import (
 	"strings"
 )
 
-// batchDefaults are the endings of the variables from which sbatch and salloc take the same
+// Users and sites set defaults for sbatch in variables such as SBATCH_PARTITION. farm uses salloc,
+// which reads only SALLOC_PARTITION, so this file passes those defaults on.
+
+// batchDefaults are the suffixes of the variables from which sbatch and salloc take the same
 // default, each after its own prefix.
 var batchDefaults = []string{"ACCOUNT", "PARTITION", "QOS", "RESERVATION", "WCKEY", "CONSTRAINT", "TIMELIMIT", "EXCLUSIVE", "HINT",
 	"MEM_PER_NODE", "MEM_PER_CPU", "MEM_PER_GPU", "GRES", "GPUS", "GPUS_PER_NODE", "GPUS_PER_TASK", "CPUS_PER_GPU"}
@@ -16,12 +19,13 @@ var batchDefaults = []string{"ACCOUNT", "PARTITION", "QOS", "RESERVATION", "WCKE
 // worker.
 var clusterVariables = []string{"SLURM_CLUSTERS", "SALLOC_CLUSTERS", "SBATCH_CLUSTERS"}
 
-// defaultOf returns the value of the variable with an ending that salloc gets, or "".
-func defaultOf(ending string) string {
-	if value, has := os.LookupEnv("SALLOC_" + ending); has {
+// defaultOf returns the value of the variable SALLOC_suffix if that is set, and otherwise that of
+// SBATCH_suffix.
+func defaultOf(suffix string) string {
+	if value, ok := os.LookupEnv("SALLOC_" + suffix); ok {
 		return value
 	}
-	return os.Getenv("SBATCH_" + ending)
+	return os.Getenv("SBATCH_" + suffix)
 }
 
 // withBatchDefaults returns an environment in which salloc has the user's defaults for sbatch,
@@ -29,9 +33,9 @@ func defaultOf(ending string) string {
 // on this one.
 func withBatchDefaults(env []string) []string {
 	env = slices.DeleteFunc(env, func(entry string) bool { return strings.HasPrefix(entry, "SALLOC_CLUSTERS=") })
-	for _, ending := range batchDefaults {
-		if value := defaultOf(ending); value != "" {
-			env = append(env, "SALLOC_"+ending+"="+value)
+	for _, suffix := range batchDefaults {
+		if value := defaultOf(suffix); value != "" {
+			env = append(env, "SALLOC_"+suffix+"="+value)
 		}
 	}
 	return env

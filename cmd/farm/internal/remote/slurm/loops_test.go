@@ -12,7 +12,7 @@ func TestLoopsShareTheSlotsThatFit(t *testing.T) {
 		return tasks.WorkerStatus{State: state, Slots: slots, Labels: labels, Offers: tasks.WorkerResources{CPUs: slots}}
 	}
 	fast := map[string]string{"fast": "yes"}
-	r := newRoom([]tasks.WorkerStatus{
+	r := newFreeSlots([]tasks.WorkerStatus{
 		worker("ready", 4, fast),
 		worker("ready", 8, nil),
 		worker("draining", 100, fast),
@@ -38,7 +38,7 @@ func TestSpareAllocationPausesOnlyTheDemandOfLoops(t *testing.T) {
 	ofLoop, ofTasks := Count{ForLoops: 2, Live: 3}, Count{Needed: 1, ForLoops: 2, Live: 3}
 	p := &Policy{Max: 4}
 	p.Accepted()
-	for range maxUselessRounds + 1 {
+	for range maxUselessGenerations + 1 {
 		if p.Decide(ofLoop, now) != SubmitOne {
 			t.Fatalf("the loop gets no allocation: %v", p.Stopped())
 		}

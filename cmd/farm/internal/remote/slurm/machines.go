@@ -23,7 +23,7 @@ func (m *Machines) Succeeded(node string) {
 }
 
 // Failed records a failure of a task on a machine. leave reports whether the job should stop using
-// the machine.
+// the machine. hasRetry means that the task gets or has got another attempt.
 //
 // If the task has also failed on another machine, the task is at fault, and neither failure counts.
 // That other machine is returned as acquitted if no other task has failed there.
@@ -40,9 +40,9 @@ func (m *Machines) Failed(node, task string, hasRetry bool) (leave bool, acquitt
 	if m.failed == nil {
 		m.failed = map[string][]string{}
 	}
-	list := m.failed[node]
-	// Keep only the newest MaxAllocations tasks.
-	m.failed[node] = append(list[max(len(list)+1-MaxAllocations, 0):], task)
+	m.failed[node] = appendBounded(m.failed[node], task, MaxAllocations)
+	// A retry should not be spent on a machine that has never succeeded. Other failures count
+	// against the machine only if they repeat, and the job has succeeded somewhere.
 	isUnproven := hasRetry && !m.succeeded[node]
 	keepsFailing := len(m.failed[node]) >= failuresWithoutRetry && len(m.succeeded) > 0
 	return isUnproven || keepsFailing, ""

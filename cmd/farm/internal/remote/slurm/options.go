@@ -25,11 +25,16 @@ const (
 // Options are the user's arguments for salloc.
 type Options []string
 
+// countBits is the bit size with which numbers of CPUs, GPUs and tasks are parsed, so that the
+// product of two fits into 32 bits.
+const countBits = 15
+
+// oneMachine ends the errors about several nodes.
 const oneMachine = "each allocation has one machine, and --allocations sets their number"
 
-// refused lists the options that salloc accepts, but with which farm would lose track of an
+// refusedOptions lists the options that salloc accepts, but with which farm would lose track of an
 // allocation.
-var refused = []struct{ long, short, reason string }{
+var refusedOptions = []struct{ long, short, reason string }{
 	{"--no-shell", "", "the allocation would outlive farm"},
 	{"--quiet", "-Q", "farm reads the messages of Slurm"},
 	{"--clusters", "-M", "start farm on a login machine of that cluster"},
@@ -42,45 +47,46 @@ func ParseOptions(text string) (Options, error) {
 	if len(text) > maxOptionBytes {
 		return nil, fmt.Errorf("is too long; the limit is %d bytes", maxOptionBytes)
 	}
-	o, err := split(text)
+	options, err := split(text)
 	if err != nil {
 		return nil, err
 	}
-	mayBeValue := false
-	for _, word := range o {
+	// salloc would take any other word for its command, and ":" begins a second job.
+	mayBeValue := false // the previous word is an option without "="
+	for _, word := range options {
 		isOption := strings.HasPrefix(word, "-")
 		if word == "--" || word == ":" || (!isOption && !mayBeValue) {
 			return nil, fmt.Errorf("is not valid: %.80q is not an option of salloc", word)
 		}
 		mayBeValue = isOption && !strings.Contains(word, "=")
 	}
-	for _, r := range refused {
-		if _, has := o.value(r.long, r.short); has {
+	for _, r := range refusedOptions {
+		if _, ok := options.value(r.long, r.short); ok {
 			return nil, fmt.Errorf("cannot have %s: %s", r.long, r.reason)
 		}
 	}
-	if nodes, has := o.value("--nodes", "-N"); has && nodes != "1" && nodes != "1-1" {
+	if nodes, ok := options.value("--nodes", "-N"); ok && nodes != "1" && nodes != "1-1" {
 		return nil, errors.New("asks for several nodes: " + oneMachine)
 	}
-	return o, nil
+	return options, nil
 }
 
 // split divides a text at the spaces outside of quotes. It expands nothing.
 func split(text string) (words Options, err error) {
 	var word []rune
-	var quote rune
-	begun := false
-	for _, r := range text + " " {
+	var quote rune // the open quote, or 0
+	inWord := false
+	for _, r := range text + " " { // the space ends the last word
 		switch {
 		case quote != 0 && r == quote:
 			quote = 0
 		case quote == 0 && (r == '"' || r == '\''):
-			quote, begun = r, true
+			quote, inWord = r, true
 		case quote != 0 || !unicode.IsSpace(r):
-			word, begun = append(word, r), true
-		case begun:
+			word, inWord = append(word, r), true
+		case inWord:
 			words = append(words, string(word))
-			word, begun = nil, false
+			word, inWord = nil, false
 		}
 	}
 	if quote != 0 {
@@ -90,8 +96,8 @@ func split(text string) (words Options, err error) {
 }
 
 // value returns the last value of an option. The short name can be empty.
-func (o Options) value(long, short string) (value string, has bool) {
-	next := ""
+func (o Options) value(long, short string) (value string, ok bool) {
+	next := "" // the word after the present one
 	for _, word := range slices.Backward(o) {
 		switch {
 		case word == long, short != "" && word == short:
@@ -126,7 +132,7 @@ func (o Options) Hash() string {
 func (o Options) LeastCPUs() int {
 	number := func(long, short string) int {
 		text, _ := o.value(long, short)
-		n, _ := strconv.ParseUint(text, 10, 15) // Slurm reports a wrong number
+		n, _ := strconv.ParseUint(text, 10, countBits) // Slurm reports a wrong number
 		return max(int(n), 1)
 	}
 	return number("--cpus-per-task", "-c") * number("--ntasks", "-n")
@@ -135,8 +141,8 @@ func (o Options) LeastCPUs() int {
 // CanExclude reports whether farm can keep allocations from a node. It cannot if the user names the
 // nodes, or has them in a file.
 func (o Options) CanExclude() bool {
-	own, _ := o.value("--exclude", "-x")
-	return !o.hasAny("--nodelist", "-w") && !strings.Contains(own, "/")
+	excluded, _ := o.value("--exclude", "-x")
+	return !o.hasAny("--nodelist", "-w") && !strings.Contains(excluded, "/")
 }
 
 // excluding returns options that also exclude some nodes, if that is possible.
@@ -144,9 +150,9 @@ func (o Options) excluding(nodes []string) Options {
 	if len(nodes) == 0 || !o.CanExclude() {
 		return o
 	}
-	own, has := o.value("--exclude", "-x")
-	if has {
-		nodes = append([]string{own}, nodes...)
+	excluded, ok := o.value("--exclude", "-x")
+	if ok {
+		nodes = append([]string{excluded}, nodes...)
 	}
 	return append(slices.Clone(o), "--exclude="+strings.Join(nodes, ","))
 }

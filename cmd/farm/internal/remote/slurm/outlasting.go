@@ -15,8 +15,9 @@ const (
 	// endMargin is the time before the end of an allocation in which its worker returns its
 	// attempts.
 	endMargin = 30 * time.Second
-	// An attempt has had a whole allocation if it has begun in the first fiftieth of it, within
-	// these limits.
+	// An attempt has had a whole allocation if it has begun within the start margin. That is the
+	// lifetime of the worker divided by startMarginDivisor, within the two limits.
+	startMarginDivisor                   = 50
 	leastStartMargin, longestStartMargin = time.Second, 30 * time.Second
 	// lengthMargin is the time by which two allocations with the same limit can seem to differ, up
 	// to a fifth of their length.
@@ -43,7 +44,7 @@ type Life struct {
 type Lengths struct {
 	Options Options
 
-	longest time.Duration
+	longest time.Duration // of the allocations so far
 	// cuts counts, for each circling task, the allocations that have cut it short. The task's
 	// attempt number would also count attempts that have never begun.
 	cuts map[string]int
@@ -55,7 +56,7 @@ func (l *Lengths) Learn(length time.Duration) { l.longest = max(l.longest, lengt
 // isShort reports whether a later allocation may be longer than one with the given length.
 func (l *Lengths) isShort(length time.Duration) bool {
 	full := l.longest
-	if l.Options.hasAny("--time-min") {
+	if l.Options.hasAny("--time-min") { // Slurm may grant less than the time limit
 		if l.Options.timeLimit() == 0 { // only Slurm knows the default of the partition
 			return true
 		}
@@ -66,21 +67,24 @@ func (l *Lengths) isShort(length time.Duration) bool {
 
 // Judge records the end of an allocation. It returns an error if further allocations would be of no
 // use for one of its tasks.
-func (l *Lengths) Judge(y Yield, life Life) (err error) {
+func (l *Lengths) Judge(yield Yield, life Life) (err error) {
 	const restarts = "if the task continues from a restart file of its own, submit it with --fail-after-losses N to permit N allocations"
 	l.Learn(life.Length)
 	if l.cuts == nil || len(l.cuts) >= maxCutTasks {
 		l.cuts = map[string]int{}
 	}
-	for _, a := range y.cut {
-		l.cuts[a.task]++
-		switch used := l.cuts[a.task] + cutsBeforeCircling; {
-		// The user permits more restarts, or the attempt has not had a whole allocation.
-		case a.permitted == tasks.NeverFail, used < a.permitted, !life.isFilledBy(a.started, y.ended):
+	for _, attempt := range yield.cut {
+		l.cuts[attempt.task]++
+		used := l.cuts[attempt.task] + cutsBeforeCircling // allocations
+		mayRestart := attempt.permitted == tasks.NeverFail || used < attempt.permitted
+		if mayRestart || !life.isFilledBy(attempt.started, yield.ended) {
+			continue
+		}
+		switch {
 		case !l.isShort(life.Length):
-			err = fmt.Errorf("task %s outlasts every allocation: give Slurm a longer --time; %s", a.task, restarts)
+			err = fmt.Errorf("task %s outlasts every allocation: give Slurm a longer --time; %s", attempt.task, restarts)
 		case used >= maxShortAllocations:
-			err = fmt.Errorf("%d allocations were too short for task %s: give Slurm a longer --time-min or --time; %s", used, a.task, restarts)
+			err = fmt.Errorf("%d allocations were too short for task %s: give Slurm a longer --time-min or --time; %s", used, attempt.task, restarts)
 		}
 	}
 	return err
@@ -93,6 +97,6 @@ func (l Life) isFilledBy(started, ended time.Time) bool {
 	if l.End.IsZero() || early > endMargin || isPreempted {
 		return false
 	}
-	margin := min(max(l.End.Sub(l.Ready)/50, leastStartMargin), longestStartMargin)
+	margin := min(max(l.End.Sub(l.Ready)/startMarginDivisor, leastStartMargin), longestStartMargin)
 	return started.Sub(l.Ready) <= margin
 }

@@ -8,10 +8,10 @@ import (
 )
 
 const (
-	// maxUselessRounds is the number of generations of useless allocations after which the
+	// maxUselessGenerations is the number of generations of useless allocations after which the
 	// submissions stop. Allocations that exist at the same time form one generation, and count
 	// once.
-	maxUselessRounds = 3
+	maxUselessGenerations = 3
 	// The pause after a refusal or a useless allocation doubles between these times.
 	firstPause   = 4 * time.Second
 	longestPause = 5 * time.Minute
@@ -23,21 +23,23 @@ const (
 	sparePause = time.Hour
 )
 
-// Policy decides when a fleet submits an allocation. It reads no clock, and asks neither Slurm nor
+// Policy decides when a fleet, which is the set of workers of one command, submits an allocation.
+// The caller reports what has become of each allocation, and the policy pauses or stops the
+// submissions if allocations are refused or useless. It reads no clock, and asks neither Slurm nor
 // the farm.
 type Policy struct {
 	Max int // of the pending and running allocations together
 
-	accepted   bool      // Slurm has accepted the options
-	neededAt   time.Time // the last time at which work has waited
-	pause      time.Duration
-	notBefore  time.Time // the end of the pause
-	spareUntil time.Time // the end of sparePause
-	rounds     int       // generations of useless allocations in a row
-	roundEnded time.Time // allocations from before this time belong to a generation that has counted
-	useless    error     // the reason of the last one
-	stopped    error
-	avoided    map[string]time.Time // nodes, each with the time of its fault
+	accepted        bool                 // Slurm has accepted the options
+	neededAt        time.Time            // the last time at which work has waited
+	pause           time.Duration        // the length of the newest pause
+	notBefore       time.Time            // the end of the pause
+	spareUntil      time.Time            // the end of sparePause
+	generations     int                  // generations of useless allocations in a row
+	generationEnded time.Time            // allocations from before this time belong to a generation that has counted
+	uselessReason   error                // the reason of the last one
+	stopped         error                // the reason that Stop was given
+	avoided         map[string]time.Time // nodes, each with the time of its fault
 }
 
 // Count has the numbers on which a decision depends.
@@ -71,7 +73,7 @@ func (p *Policy) Decide(c Count, now time.Time) Decision {
 	switch {
 	case p.Stopped() != nil, now.Sub(p.neededAt) > keepPending:
 		return WithdrawPending
-	case !p.accepted && c.Live == 0:
+	case !p.accepted && c.Live == 0: // the first allocation
 		return SubmitOne
 	case p.accepted && needed > c.Coming && c.Live < p.Max && !now.Before(p.notBefore):
 		return SubmitOne
@@ -91,6 +93,7 @@ func (p *Policy) Refused(err error, now time.Time) {
 	p.beginPause(now)
 }
 
+// beginPause begins a pause that is twice as long as the last one, unless a pause is under way.
 func (p *Policy) beginPause(now time.Time) {
 	if !now.Before(p.notBefore) {
 		p.pause = min(max(2*p.pause, firstPause), longestPause)
@@ -100,7 +103,8 @@ func (p *Policy) beginPause(now time.Time) {
 
 // Useful records the end of an allocation whose worker has done work.
 func (p *Policy) Useful() {
-	p.rounds, p.pause, p.notBefore = 0, 0, time.Time{}
+	p.generations = 0
+	p.pause, p.notBefore = 0, time.Time{}
 	p.spareUntil = time.Time{} // the loops may have lost a worker
 }
 
@@ -110,9 +114,10 @@ func (p *Policy) Spare(now time.Time) { p.spareUntil = now.Add(sparePause) }
 // Useless records the end of an allocation that has cost the user's Slurm account time, but has
 // finished no task.
 func (p *Policy) Useless(reason error, submitted, now time.Time) {
-	p.useless = reason
-	if submitted.After(p.roundEnded) {
-		p.rounds, p.roundEnded = p.rounds+1, now
+	p.uselessReason = reason
+	if submitted.After(p.generationEnded) {
+		p.generations++
+		p.generationEnded = now
 	}
 	p.beginPause(now)
 }
@@ -127,8 +132,8 @@ func (p *Policy) Stop(reason error) {
 // Stopped returns the reason why no allocation follows, or nil. Useful can end a stop that Useless
 // has caused.
 func (p *Policy) Stopped() error {
-	if p.stopped == nil && p.rounds >= maxUselessRounds {
-		return fmt.Errorf("allocations were useless %d times in a row, the last %w", p.rounds, p.useless)
+	if p.stopped == nil && p.generations >= maxUselessGenerations {
+		return fmt.Errorf("allocations were useless %d times in a row, the last %w", p.generations, p.uselessReason)
 	}
 	return p.stopped
 }
@@ -144,7 +149,7 @@ func (p *Policy) Avoid(node string, now time.Time) {
 // Pardon is the opposite of Avoid.
 func (p *Policy) Pardon(node string) { delete(p.avoided, node) }
 
-// AvoidNone must follow if the avoided nodes may be the only ones that fit.
+// AvoidNone forgets all avoided nodes. Call it if they may be the only ones that fit the options.
 func (p *Policy) AvoidNone() { clear(p.avoided) }
 
 // Avoided returns the nodes that a new allocation excludes.

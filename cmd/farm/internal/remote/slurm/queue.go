@@ -15,18 +15,23 @@ import (
 	"farm/internal/command/batch"
 )
 
+// This file asks Slurm about jobs with squeue, and cancels them with scancel.
+
 // askTimeout limits one run of squeue or scancel.
 const askTimeout = 20 * time.Second
+
+// unixTimeBits is the bit size with which times are parsed, which refuses absurd years.
+const unixTimeBits = 40
 
 // Programs lists the commands of Slurm that this package runs.
 var Programs = []string{"salloc", "srun", "squeue", "scancel"}
 
-// ask returns the output of a command of Slurm.
-func ask(ctx context.Context, program string, args ...string) (string, error) {
+// runSlurm returns the output of a command of Slurm.
+func runSlurm(ctx context.Context, program string, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	cmd := command(ctx, program, args...)
-	cmd.Env = append(cmd.Env, "SLURM_TIME_FORMAT=%s")
+	cmd.Env = append(cmd.Env, "SLURM_TIME_FORMAT=%s") // times in Unix seconds
 	out, err := cmd.Output()
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		return "", fmt.Errorf("%s: %w: %.300s", program, err, strings.TrimSpace(string(exit.Stderr)))
@@ -36,14 +41,14 @@ func ask(ctx context.Context, program string, args ...string) (string, error) {
 
 // Cancel ends a job, unless it has ended already.
 func Cancel(id string) error {
-	_, err := ask(context.Background(), "scancel", "--quiet", id)
+	_, err := runSlurm(context.Background(), "scancel", "--quiet", id)
 	return err
 }
 
 // Reason returns Slurm's code for the reason why a job is pending, such as "Priority". It returns
 // "" if there is none, or Slurm does not answer.
 func Reason(ctx context.Context, id string) string {
-	out, _ := ask(ctx, "squeue", "--noheader", "--jobs="+id, "--format=%r")
+	out, _ := runSlurm(ctx, "squeue", "--noheader", "--jobs="+id, "--format=%r")
 	code, _, _ := strings.Cut(out, "\n")
 	if code == "None" {
 		return ""
@@ -65,23 +70,27 @@ type Limits struct {
 
 // Limits asks Slurm about an allocation that it has granted.
 func (a *Allocation) Limits(ctx context.Context) (Limits, error) {
-	out, err := ask(ctx, "squeue", "--noheader", "--jobs="+a.ID(), "--Format=EndTime:30,tres-alloc:500")
+	out, err := runSlurm(ctx, "squeue", "--noheader", "--jobs="+a.ID(), "--Format=EndTime:30,tres-alloc:500")
 	return parseLimits(out), err
 }
 
 // End returns the present end of a running job, which an administrator or a suspension can move. It
 // is zero without a time limit.
 func End(ctx context.Context, id string) (time.Time, error) {
-	out, err := ask(ctx, "squeue", "--noheader", "--jobs="+id, "--format=%A %e")
+	out, err := runSlurm(ctx, "squeue", "--noheader", "--jobs="+id, "--format=%A %e")
 	if err != nil {
 		return time.Time{}, err
 	}
 	for line := range strings.Lines(out) { // one job of an array has the ID of the whole array
 		end, found := strings.CutPrefix(strings.TrimSpace(line), id+" ")
-		if seconds, err := strconv.ParseInt(end, 10, 40); found && err == nil {
-			return time.Unix(seconds, 0), nil
-		} else if found && end == "NONE" {
+		if !found {
+			continue
+		}
+		if end == "NONE" {
 			return time.Time{}, nil
+		}
+		if seconds, err := strconv.ParseInt(end, 10, unixTimeBits); err == nil {
+			return time.Unix(seconds, 0), nil
 		}
 	}
 	return time.Time{}, fmt.Errorf("squeue names no end of job %s", id)
@@ -91,16 +100,23 @@ var memoryText = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`[ ,]mem=([\d.]+)([MGTP])`)
 })
 
+// parseLimits parses a line of squeue such as "1700000000 cpu=4,mem=16G,node=1".
 func parseLimits(line string) (l Limits) {
 	end, _, _ := strings.Cut(line, " ")
-	if seconds, err := strconv.ParseInt(end, 10, 40); err == nil {
+	if seconds, err := strconv.ParseInt(end, 10, unixTimeBits); err == nil {
 		l.End = time.Unix(seconds, 0)
 	}
-	// 1M is Slurm's size for a node whose memory nobody has configured
-	if m := memoryText().FindStringSubmatch(line); m != nil && m[1]+m[2] != "1M" {
-		n, _ := strconv.ParseFloat(m[1], 64) // 0 is no limit
-		l.MemoryMiB = int64(n * float64(int64(1)<<(10*strings.Index("MGTP", m[2]))))
+	m := memoryText().FindStringSubmatch(line)
+	if m == nil {
+		return l
 	}
+	amount, unit := m[1], m[2]
+	if amount+unit == "1M" { // Slurm's size for a node whose memory nobody has configured
+		return l
+	}
+	n, _ := strconv.ParseFloat(amount, 64) // 0 is no limit
+	unitMiB := int64(1) << (10 * strings.Index("MGTP", unit))
+	l.MemoryMiB = int64(n * float64(unitMiB))
 	return l
 }
 

@@ -26,7 +26,7 @@ const (
 // still have the job.
 func (a *Allocation) Release(ctx context.Context, warn func(error)) error {
 	a.endSalloc()
-	if a.id == "" {
+	if a.id == "" { // Slurm has never queued the job
 		return nil
 	}
 	// salloc also succeeds if the controller has not answered, so its exit code proves nothing.
@@ -35,8 +35,8 @@ func (a *Allocation) Release(ctx context.Context, warn func(error)) error {
 
 // endSalloc makes salloc give the allocation back, and waits for its end.
 func (a *Allocation) endSalloc() {
-	_ = a.input.Close()
-	if a.Node() == "" {
+	_ = a.input.Close() // ends the script that keeps a granted allocation alive
+	if a.Node() == "" { // a pending salloc does not read its input
 		_ = a.salloc.Process.Signal(syscall.SIGTERM) // it may have ended
 	}
 	late := time.AfterFunc(releaseTimeout, func() { _ = a.salloc.Cancel() })
@@ -55,15 +55,17 @@ func repeatRelease(ctx context.Context, id string, release func() error, warn fu
 		return nil
 	}
 	warn(fmt.Errorf("allocation %s may still exist, so farm repeats its release: %w", id, err))
-	ending := ctx.Done()
-	var giveUp time.Time
+	cancelled := ctx.Done()
+	var giveUp time.Time // zero until ctx has ended
 	for pause := firstReleasePause; err != nil; pause = min(2*pause, longestReleasePause) {
 		if !giveUp.IsZero() && !time.Now().Before(giveUp) {
 			return fmt.Errorf(`allocation %s may still exist, and "scancel %[1]s" ends it: %w`, id, err)
 		}
 		select {
-		case <-ending:
-			ending, giveUp, pause = nil, time.Now().Add(lastReleaseTime), firstReleasePause
+		case <-cancelled:
+			cancelled = nil // this case must not fire again
+			giveUp = time.Now().Add(lastReleaseTime)
+			pause = firstReleasePause
 		case <-time.After(pause):
 		}
 		err = release()
@@ -88,7 +90,7 @@ func ensureEnd(id string) error {
 // isLive reports whether a job of the user holds resources or waits for them. With --jobs, squeue
 // would fail in the same way for a job that it has forgotten and for a controller that is away.
 func isLive(id string) (bool, error) {
-	out, err := ask(context.Background(), "squeue", "--noheader", "--all", "--user="+strconv.Itoa(os.Getuid()),
+	out, err := runSlurm(context.Background(), "squeue", "--noheader", "--all", "--user="+strconv.Itoa(os.Getuid()),
 		"--states=pending,configuring,running,suspended,stopped", "--format=%A")
 	return slices.Contains(strings.Fields(out), id), err
 }

@@ -102,7 +102,7 @@ func TestSubmissionsOfADay(t *testing.T) {
 		}
 		p = &Policy{Max: DefaultAllocations}
 		n := day(t, p, seed, 100, func(submitted, now time.Time) { p.Useless(reason, submitted, now) })
-		if n > p.Max*maxUselessRounds || !errors.Is(p.Stopped(), reason) {
+		if n > p.Max*maxUselessGenerations || !errors.Is(p.Stopped(), reason) {
 			t.Errorf("seed %d: %d useless allocations: %v", seed, n, p.Stopped())
 		}
 	}
@@ -158,23 +158,23 @@ func TestFit(t *testing.T) {
 	} {
 		info := &tasks.Info{Kind: c.kind, Labels: c.task.Labels, Grants: c.task.Grants, Options: &c.task}
 		got := 0
-		if s.lacks(info) == "" {
+		if s.unmetNeed(info) == "" {
 			got = s.workersFor(info, 32)
 		}
 		if got != c.workers {
-			t.Errorf("case %d: %d workers, want %d; it lacks %q", i, got, c.workers, s.lacks(info))
+			t.Errorf("case %d: %d workers, want %d; it lacks %q", i, got, c.workers, s.unmetNeed(info))
 		}
 	}
 }
 
-// A suspended farm keeps the input of the keepAlive script open, and writes nothing.
+// A suspended farm keeps the input of keepAliveScript open, and writes nothing.
 func TestUnclaimedAllocationEnds(t *testing.T) {
 	if _, err := exec.LookPath("timeout"); err != nil {
 		t.Skip("this system lacks the command timeout")
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	cmd := command(ctx, "/bin/sh", "-c", keepAlive, "0.01")
+	cmd := command(ctx, "/bin/sh", "-c", keepAliveScript, "0.01")
 	_, err := cmd.StdinPipe()
 	if err := errors.Join(err, cmd.Run()); err != nil {
 		t.Error(err)

@@ -14,6 +14,11 @@ import (
 	"farm/internal/command/batch"
 )
 
+// This file builds the processes of salloc and srun, and their environments. Commands on a worker
+// should see the variables that a script of sbatch would see, but those variables must not mislead
+// Slurm's own programs. So command withholds them, and Step passes them to the worker in a wrapped
+// form.
+
 // salloc returns the process that asks for an allocation, and runs a command on this machine once
 // it has it.
 func salloc(o Options, argv ...string) *exec.Cmd {
@@ -22,30 +27,31 @@ func salloc(o Options, argv ...string) *exec.Cmd {
 	return command(context.Background(), "salloc", args...)
 }
 
-// Step returns the process that runs a line for sh with all resources of the allocation, until ctx
-// ends. Without --unbuffered, srun would hold back output that is no whole line.
+// Step returns the process of srun (a job step, to Slurm) that runs a line for sh with all
+// resources of the allocation, until ctx ends. Without --unbuffered, srun would hold back output
+// that is no whole line.
 func (a *Allocation) Step(ctx context.Context, limits Limits, warning batch.Warning, line string) *exec.Cmd {
 	options := []string{"--jobid=" + a.ID(), "--job-name=farm", "--nodes=1", "--ntasks=1", "--unbuffered", "--quiet", "--cpu-bind=none", "--mpi=none", "--export=ALL"}
 	a.mu.Lock()
-	// These are the variables that salloc has set.
-	ofJob := slices.Clone(a.variables)
+	jobVariables := slices.Clone(a.variables)
 	a.mu.Unlock()
-	cmd := command(ctx, "srun", slices.Concat(options, allGPUs(ofJob), []string{"/usr/bin/env"}, limits.variables(), []string{"/bin/sh", "-c", line})...)
-	// The steps of the commands would otherwise wait for this one. A Slurm that lacks --overlap
-	// ignores the variable.
+	remoteCommand := slices.Concat([]string{"/usr/bin/env"}, limits.variables(), []string{"/bin/sh", "-c", line})
+	cmd := command(ctx, "srun", slices.Concat(options, allGPUs(jobVariables), remoteCommand)...)
+	// A user's command that calls srun would otherwise wait for this step. A Slurm that lacks
+	// --overlap ignores the variable.
 	cmd.Env = append(cmd.Env, "SLURM_OVERLAP=1")
 	// These variables let the worker give commands the environment and the signal of a batch
 	// script.
 	cmd.Env = append(cmd.Env, batch.Known(os.Environ()), warning.Variable())
-	cmd.Env = append(cmd.Env, batch.Wrap(append(lostVariables(os.Environ()), ofJob...))...)
+	cmd.Env = append(cmd.Env, batch.Wrap(append(lostVariables(os.Environ()), jobVariables...))...)
 	return cmd
 }
 
-// variableWord begins the lines in which tellVariables prints the variables that salloc has set. A
+// variableWord begins the lines in which printVariables prints the variables that salloc has set. A
 // step lacks many of them.
 const (
-	variableWord  = "farm-variable "
-	tellVariables = `env | sed -n '/^SLURM_JWT/d; s/^SLURM_/` + variableWord + `&/p'; `
+	variableWord   = "farm-variable "
+	printVariables = `env | sed -n '/^SLURM_JWT/d; s/^SLURM_/` + variableWord + `&/p'; `
 )
 
 // shellName matches the variables that every sh passes on. An exported function of bash has a name
@@ -59,11 +65,12 @@ var shellName = sync.OnceValue(func() *regexp.Regexp {
 func lostVariables(environ []string) (lost []string) {
 	// In an allocation, the defaults of the user cannot be told from the variables that describe
 	// that allocation.
-	inAllocation := slices.ContainsFunc(environ, func(v string) bool { return strings.HasPrefix(v, "SLURM_JOB_ID=") })
-	for _, v := range environ {
-		isDefault := isForSlurm(v) && (!inAllocation || strings.HasPrefix(v, "SLURM_MPI_TYPE="))
-		if (isDefault || !shellName().MatchString(v)) && !hasToken(v) {
-			lost = append(lost, v)
+	inAllocation := slices.ContainsFunc(environ, func(entry string) bool { return strings.HasPrefix(entry, "SLURM_JOB_ID=") })
+	for _, entry := range environ {
+		isDefault := isForSlurm(entry) && (!inAllocation || strings.HasPrefix(entry, "SLURM_MPI_TYPE="))
+		isDroppedByShell := !shellName().MatchString(entry)
+		if (isDefault || isDroppedByShell) && !hasToken(entry) {
+			lost = append(lost, entry)
 		}
 	}
 	return lost
@@ -90,15 +97,15 @@ func isWithheld(entry string) bool {
 // isForSlurm reports whether an entry describes an allocation, or changes what the commands of
 // Slurm do.
 func isForSlurm(entry string) bool {
-	return begins(entry, "SLURM_", "SRUN_", "SQUEUE_", "SCANCEL_") && !begins(entry, "SLURM_CONF", "SLURM_JWT")
+	return hasAnyPrefix(entry, "SLURM_", "SRUN_", "SQUEUE_", "SCANCEL_") && !hasAnyPrefix(entry, "SLURM_CONF", "SLURM_JWT")
 }
 
 // hasToken reports whether an entry has a token of farm, or leads to one.
 func hasToken(entry string) bool {
-	return begins(entry, "FARM_TOKEN", "FARM_WORKER_TOKEN", "FARM_WORKER_CONFIG") || tokenText().MatchString(entry)
+	return hasAnyPrefix(entry, "FARM_TOKEN", "FARM_WORKER_TOKEN", "FARM_WORKER_CONFIG") || tokenText().MatchString(entry)
 }
 
-func begins(text string, prefixes ...string) bool {
+func hasAnyPrefix(text string, prefixes ...string) bool {
 	return slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(text, p) })
 }
 

@@ -63,7 +63,7 @@ func TestOnlySharedWorkersFitAnotherJob(t *testing.T) {
 	task := &tasks.Info{Labels: map[string]string{"slurm-options": "a.job-1"}}
 	for own, fits := range map[string]bool{"a.job-1": true, "a": true, "a.job-2": false, "b": false} {
 		s := Shape{Labels: map[string]string{"slurm-options": own}}
-		if lack := s.lacks(task); (lack == "") != fits {
+		if lack := s.unmetNeed(task); (lack == "") != fits {
 			t.Errorf("a worker with %s lacks %q", own, lack)
 		}
 	}

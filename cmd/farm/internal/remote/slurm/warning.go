@@ -33,18 +33,19 @@ func (o Options) Warning() (batch.Warning, Options) {
 	if m == nil {
 		return batch.Warning{}, o
 	}
-	number, _ := strconv.Atoi(m[2]) // a name gives 0
-	s := cmp.Or(syscall.Signal(number), unix.SignalNum("SIG"+m[2]))
-	if s == 0 || s == syscall.SIGKILL || s == syscall.SIGSTOP {
+	flags, signalName, lead := m[1], m[2], m[3]
+	number, _ := strconv.Atoi(signalName) // a name gives 0
+	signal := cmp.Or(syscall.Signal(number), unix.SignalNum("SIG"+signalName))
+	if signal == 0 || signal == syscall.SIGKILL || signal == syscall.SIGSTOP {
 		return batch.Warning{}, o
 	}
-	seconds, _ := strconv.Atoi(cmp.Or(m[3], defaultLead)) // it has only digits
+	seconds, _ := strconv.Atoi(cmp.Or(lead, defaultLead)) // it has only digits
 	carrier := fmt.Sprintf("%d@%d", batch.CarrierSignal, seconds)
-	if strings.Contains(m[1], "R") { // Slurm's flag for an overlap with a reservation
+	if strings.Contains(flags, "R") { // Slurm's flag for an overlap with a reservation
 		carrier = "R:" + carrier
 	}
 	// Slurm's flag B sends the signal only to the batch script.
-	w := batch.Warning{Signal: int(s), Lead: time.Duration(seconds) * time.Second, ToScript: strings.Contains(m[1], "B")}
+	w := batch.Warning{Signal: int(signal), Lead: time.Duration(seconds) * time.Second, ToScript: strings.Contains(flags, "B")}
 	// salloc refuses "B:" even in an option that a later one replaces.
 	return w, append(o.without("--signal"), "--signal="+carrier)
 }

@@ -21,11 +21,12 @@ type Yield struct {
 	Finished bool // an attempt has run to its end
 	Began    bool // an attempt has run for some time
 
-	ended time.Time
-	cut   []cutAttempt
+	ended time.Time    // when the worker has ended
+	cut   []cutAttempt // for Lengths.Judge
 }
 
-// cutAttempt is the last attempt of a task that keeps starting again.
+// cutAttempt is an attempt that the end of its worker has cut short, of a task that keeps starting
+// again.
 type cutAttempt struct {
 	task      string
 	started   time.Time // by the clock of this machine
@@ -37,35 +38,36 @@ type cutAttempt struct {
 // not answer, the result is that of a worker that has done nothing.
 func Watch(ctx context.Context, farm *tasks.Client, worker string, ended <-chan struct{}) Yield {
 	granted := time.Now()
-	var long []*tasks.Info
+	var longRunning []*tasks.Info // from the newest list that had attempts older than leastWork
 	for {
+		interval := max(time.Since(granted)/10, leastWork)
 		select {
 		case <-ended:
-			return yieldOf(ctx, farm, worker, long)
-		case <-time.After(max(time.Since(granted)/10, leastWork)):
+			return yieldOf(ctx, farm, worker, longRunning)
+		case <-time.After(interval):
 		}
 		asking, cancel := context.WithTimeout(ctx, askTimeout)
 		running, _ := farm.List(asking, tasks.Filter{State: tasks.Running, Worker: worker, Limit: watchedTasks})
 		cancel()
 		running = slices.DeleteFunc(running, func(t *tasks.Info) bool { return time.Since(t.Started) < leastWork })
 		if len(running) > 0 {
-			long = running
+			longRunning = running
 		}
 	}
 }
 
 // yieldOf examines a worker that has just ended, and the long attempts with which it was last seen.
-func yieldOf(ctx context.Context, farm *tasks.Client, worker string, long []*tasks.Info) Yield {
+func yieldOf(ctx context.Context, farm *tasks.Client, worker string, longRunning []*tasks.Info) Yield {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	y := Yield{Began: len(long) > 0, ended: time.Now()}
+	yield := Yield{Began: len(longRunning) > 0, ended: time.Now()}
 	timeline, err := farm.Attempts(ctx, tasks.AttemptFilter{Worker: worker})
 	if err != nil {
-		return y
+		return yield
 	}
 	skew := time.Since(timeline.Time) // of this machine's clock against the farm's
-	y.Finished = slices.ContainsFunc(timeline.Attempts, func(a tasks.AttemptSpan) bool { return a.Outcome != "running" && a.Outcome != "lost" })
-	for _, seen := range long {
+	yield.Finished = slices.ContainsFunc(timeline.Attempts, func(a tasks.AttemptSpan) bool { return a.Outcome != "running" && a.Outcome != "lost" })
+	for _, seen := range longRunning {
 		t, err := farm.Get(ctx, seen.ID)
 		if err != nil || !isCircling(t) {
 			continue
@@ -74,9 +76,9 @@ func yieldOf(ctx context.Context, farm *tasks.Client, worker string, long []*tas
 		if t.Options != nil {
 			cut.permitted = t.Options.FailAfterLosses
 		}
-		y.cut = append(y.cut, cut)
+		yield.cut = append(yield.cut, cut)
 	}
-	return y
+	return yield
 }
 
 // isCircling reports whether the scheduler has counted several attempts of a task that were cut

@@ -13,10 +13,14 @@ import (
 	"time"
 )
 
-// lastWords is the time for which Attach still reads its input after the worker has closed a
+// Attach runs on the host, once for each session. The worker is another process, which listens on a
+// local socket and outlives a broken session. An input that ends with Farewell means that the
+// client has ended for good, so Attach then tells the worker to end too.
+
+// farewellTimeout is the time for which Attach still reads its input after the worker has closed a
 // session. Farewell is not valid data of a session, so the worker closes the session at its first
 // bytes, and Attach needs this time to see the rest.
-const lastWords = time.Second
+const farewellTimeout = time.Second
 
 // dismissTimeout is the time that the worker of an allocation has to end after its session.
 const dismissTimeout = 8 * time.Second
@@ -29,39 +33,40 @@ func Attach(in io.Reader, out, errs io.Writer) error {
 		return fmt.Errorf("read the request of the client: %w", err)
 	}
 	if hello.Allocation != "" {
-		return attachOnce(hello, in, out, errs)
+		return attachInAllocation(hello, in, out, errs)
 	}
-	worker, err := call(hello, false)
+	worker, err := openSession(hello)
 	if errors.Is(err, syscall.ECONNREFUSED) { // the worker does not exist yet
 		if _, err = startWorker(hello, errs); err == nil {
-			worker, err = call(hello, false)
+			worker, err = openSession(hello)
 		}
 	}
 	if err != nil {
 		return err
 	}
 	defer worker.Close()
-	if !<-relay(worker, in, out) { // no Farewell, so the worker waits for another session
+	if farewell := <-relay(worker, in, out); !farewell { // the worker waits for another session
 		return nil
 	}
 	return dismiss(hello)
 }
 
-// attachOnce is Attach in an allocation. Slurm kills the worker when this process ends, so
-// attachOnce first waits for the worker's end.
-func attachOnce(hello Hello, in io.Reader, out, errs io.Writer) error {
+// attachInAllocation is Attach in an allocation. Slurm kills the worker when this process ends, so
+// attachInAllocation first waits for the worker's end.
+func attachInAllocation(hello Hello, in io.Reader, out, errs io.Writer) error {
 	exited, err := startWorker(hello, errs)
 	if err != nil {
 		return err
 	}
-	signal.Ignore(syscall.SIGTERM, syscall.SIGPIPE) // Slurm signals all processes, and the worker needs its tunnel to return its attempts
-	worker, err := call(hello, false)
+	// Slurm signals all processes, and the worker needs its tunnel to return its attempts.
+	signal.Ignore(syscall.SIGTERM, syscall.SIGPIPE)
+	worker, err := openSession(hello)
 	if err != nil {
 		return err
 	}
 	defer worker.Close()
-	over := relay(worker, in, out)
-	farewell := <-over
+	relayEnded := relay(worker, in, out)
+	farewell := <-relayEnded
 	_ = dismiss(hello) // the worker may have ended
 	select {
 	case err = <-exited:
@@ -70,9 +75,9 @@ func attachOnce(hello Hello, in io.Reader, out, errs io.Writer) error {
 	if err != nil {
 		fmt.Fprintln(errs, "the worker has ended:", err)
 	}
-	if !farewell && err == nil { // a busy client can be late
+	if !farewell && err == nil { // the Farewell of a busy client can be late
 		select {
-		case farewell = <-over:
+		case farewell = <-relayEnded:
 		case <-time.After(dismissTimeout):
 		}
 	}
@@ -86,34 +91,36 @@ func attachOnce(hello Hello, in io.Reader, out, errs io.Writer) error {
 // relay copies the bytes of one session. The channel gets an element at the end of each direction,
 // which is true for an input that has ended with Farewell.
 func relay(worker net.Conn, in io.Reader, out io.Writer) <-chan bool {
-	over := make(chan bool, 2)
-	go func() { over <- passInput(worker, in) }()
+	ended := make(chan bool, 2)
+	go func() { ended <- passInput(worker, in) }()
 	go func() {
 		_ = copyAll(out, worker) // each error is the end of the session
-		time.Sleep(lastWords)
-		over <- false
+		time.Sleep(farewellTimeout)
+		ended <- false
 	}()
-	return over
+	return ended
 }
 
 // dismiss tells the worker that its client has ended.
 func dismiss(hello Hello) error {
-	last, err := call(hello, true)
+	conn, err := call(hello, attachRequest{Key: hello.Key, Farewell: true})
 	if err != nil {
 		return err
 	}
-	return last.Close()
+	return conn.Close()
 }
 
-// call connects to the worker. With farewell, it tells the worker to end instead of beginning a
-// session.
-func call(hello Hello, farewell bool) (net.Conn, error) {
+// openSession connects to the worker for a new session.
+func openSession(hello Hello) (net.Conn, error) { return call(hello, attachRequest{Key: hello.Key}) }
+
+// call connects to the socket of the worker, and sends the request.
+func call(hello Hello, request attachRequest) (net.Conn, error) {
 	conn, err := net.DialUnix("unix", nil, hello.socket())
 	if err != nil {
 		return nil, err
 	}
 	if err = checkOwner(conn); err == nil {
-		err = send(conn, visit{hello.Key, farewell})
+		err = send(conn, request)
 	}
 	if err != nil {
 		_ = conn.Close()
@@ -144,7 +151,9 @@ func startWorker(hello Hello, errs io.Writer) (<-chan error, error) {
 	// ssh would stay open as long as the worker runs.
 	cmd.Stderr = struct{ io.Writer }{errs}
 	cmd.ExtraFiles = []*os.File{socket}
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: hello.Allocation == ""} // Slurm may find its processes by their group
+	// With ssh, the worker must outlive this process. In an allocation it stays in the process
+	// group, by which Slurm may find it.
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: hello.Allocation == ""}
 	input, err := cmd.StdinPipe()
 	if err != nil {
 		return nil, err
@@ -162,7 +171,7 @@ func startWorker(hello Hello, errs io.Writer) (<-chan error, error) {
 func passInput(worker io.Writer, in io.Reader) bool {
 	farewell := []byte(Farewell + "\n")
 	buffer := make([]byte, 64<<10)
-	var tail []byte
+	var tail []byte // the last bytes of the input, as many as farewell has
 	for {
 		n, err := in.Read(buffer)
 		_, _ = worker.Write(buffer[:n])

@@ -17,11 +17,12 @@ const dialTimeout = 30 * time.Second
 // Dialer connects to the node at an address.
 type Dialer func(ctx context.Context, addr string) (net.Conn, error)
 
-// Client is the end of one session that can reach the farm.
+// Client is the end of one session on the user's machine, which can reach the farm. It sends orders
+// to the worker, receives its events, and connects its streams to the nodes.
 type Client struct {
 	session *yamux.Session
-	control net.Conn
-	events  *bufio.Reader
+	control net.Conn      // the stream for orders and events
+	events  *bufio.Reader // reads control
 }
 
 // Connect begins a session on a link to Attach. dial serves the connections that the worker asks
@@ -30,7 +31,7 @@ func Connect(link Link, hello Hello, dial Dialer) (*Client, error) {
 	if err := send(link, hello); err != nil {
 		return nil, err
 	}
-	session, err := yamux.Client(hello.watch(link), sessionConfig())
+	session, err := yamux.Client(hello.withSilenceLimit(link), sessionConfig())
 	if err != nil {
 		return nil, err
 	}
@@ -38,7 +39,7 @@ func Connect(link Link, hello Hello, dial Dialer) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Client{session, control, bufio.NewReader(control)}
+	c := &Client{session: session, control: control, events: bufio.NewReader(control)}
 	go c.serve(dial)
 	return c, nil
 }
@@ -49,7 +50,7 @@ func (c *Client) Next() (e Event, err error) {
 	return e, err
 }
 
-// Send sends an order. Next reports a session that is over.
+// Send sends an order. It ignores errors, because Next reports a session that is over.
 func (c *Client) Send(o Order) { _ = send(c.control, o) }
 
 // serve connects the streams of the worker until the session is over.
@@ -76,11 +77,11 @@ func forward(ctx context.Context, worker net.Conn, dial Dialer) error {
 	dialing, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	var addr string
-	keep := context.AfterFunc(dialing, func() { worker.Close() })
+	stopTimeout := context.AfterFunc(dialing, func() { worker.Close() })
 	if err := receive(worker, &addr); err != nil {
 		return err
 	}
-	keep()
+	stopTimeout()
 	node, err := dial(dialing, addr)
 	if err != nil {
 		return send(worker, err.Error())

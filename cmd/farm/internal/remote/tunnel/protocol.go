@@ -58,8 +58,8 @@ type Hello struct {
 	Allocation string
 }
 
-// watch returns a link that fails after the silence that the worker's sessions permit.
-func (h Hello) watch(link Link) watchedLink {
+// withSilenceLimit returns a link that fails after the silence that the worker's sessions permit.
+func (h Hello) withSilenceLimit(link Link) watchedLink {
 	if h.Allocation != "" {
 		return watchedLink{link, maxAllocationSilence}
 	}
@@ -73,8 +73,8 @@ func (h Hello) socket() *net.UnixAddr {
 	return &net.UnixAddr{Net: "unix", Name: fmt.Sprintf("@farm-ssh-%x", sum[:16])}
 }
 
-// visit is the first line on a connection from Attach to the worker.
-type visit struct {
+// attachRequest is the first line on a connection from Attach to the worker.
+type attachRequest struct {
 	Key      string
 	Farewell bool // no session follows, because the client has ended
 }

@@ -99,7 +99,7 @@ func TestAnotherKeyIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	err = errors.Join(send(conn, visit{Key: "other", Farewell: true}), copyAll(io.Discard, conn))
+	err = errors.Join(send(conn, attachRequest{Key: "other", Farewell: true}), copyAll(io.Discard, conn))
 	if err != nil || w.Ending.Err() != nil {
 		t.Errorf("%v, %v", err, w.Ending.Err())
 	}
@@ -135,7 +135,7 @@ func TestOnlyTheLastLineIsAFarewell(t *testing.T) {
 func TestSilenceEndsARead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		link, _ := net.Pipe()
-		if err := receive((Hello{}).watch(link), new(Event)); !errors.Is(err, os.ErrDeadlineExceeded) {
+		if err := receive((Hello{}).withSilenceLimit(link), new(Event)); !errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Error(err)
 		}
 	})

@@ -27,7 +27,9 @@ const (
 	inheritedSocket = 3
 )
 
-// Worker is the end of all sessions on a host.
+// Worker is the end of the tunnel in the worker's process. Each run of Attach connects to its
+// socket, and begins a session with the client that replaces the previous one. A session carries
+// orders from the client, events to it, and the worker's connections to the nodes.
 type Worker struct {
 	// Token is the token from the client, or empty.
 	Token string
@@ -39,10 +41,10 @@ type Worker struct {
 	drain, end context.CancelFunc
 	events     chan Event
 
-	mu      sync.Mutex
-	session *yamux.Session // nil between sessions
-	changed chan struct{}  // closed when session changes
-	resumes bool           // a session has begun
+	mu         sync.Mutex
+	session    *yamux.Session // nil between sessions
+	changed    chan struct{}  // closed when session changes
+	hadSession bool           // a session has begun
 }
 
 // Inherit returns the end of the tunnel in a process that Attach has started.
@@ -74,7 +76,7 @@ func listen(socket *net.UnixListener, hello Hello) *Worker {
 				time.Sleep(pingEvery)
 				continue
 			}
-			go w.admit(conn)
+			go w.serveAttach(conn)
 		}
 	}()
 	return w
@@ -83,15 +85,18 @@ func listen(socket *net.UnixListener, hello Hello) *Worker {
 // InAllocation reports whether the worker has an allocation of Slurm to itself. w can be nil.
 func (w *Worker) InAllocation() bool { return w != nil && w.hello.Allocation != "" }
 
-// admit serves one call of Attach.
-func (w *Worker) admit(conn *net.UnixConn) {
+// serveAttach serves one call of Attach.
+func (w *Worker) serveAttach(conn *net.UnixConn) {
 	defer conn.Close()
-	link := w.hello.watch(conn)
-	var v visit
-	if checkOwner(conn) != nil || receive(link, &v) != nil || subtle.ConstantTimeCompare([]byte(v.Key), []byte(w.hello.Key)) != 1 {
+	link := w.hello.withSilenceLimit(conn)
+	var request attachRequest
+	if checkOwner(conn) != nil || receive(link, &request) != nil {
 		return
 	}
-	if v.Farewell {
+	if subtle.ConstantTimeCompare([]byte(request.Key), []byte(w.hello.Key)) != 1 {
+		return
+	}
+	if request.Farewell {
 		w.end()
 		return
 	}
@@ -104,78 +109,78 @@ func (w *Worker) admit(conn *net.UnixConn) {
 	if err != nil {
 		return
 	}
-	first := w.begin(session)
-	defer w.forget(session)
-	go w.report(control, first, session.CloseChan())
-	w.obey(control)
+	first := w.beginSession(session)
+	defer w.forgetSession(session)
+	go w.sendEvents(control, first, session.CloseChan())
+	w.followOrders(control)
 }
 
-// begin makes a session the current one, and returns its first event. The client has given up any
-// earlier session.
-func (w *Worker) begin(session *yamux.Session) Event {
+// beginSession makes a session the current one, and returns its first event. The client has given
+// up any earlier session.
+func (w *Worker) beginSession(session *yamux.Session) Event {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.session != nil {
 		_ = w.session.Close()
 	}
-	w.set(session)
-	if w.resumes {
+	w.setSession(session)
+	if w.hadSession {
 		return Event{Kind: Resumed}
 	}
-	w.resumes = true
+	w.hadSession = true
 	return Event{Kind: Started}
 }
 
-func (w *Worker) forget(session *yamux.Session) {
+func (w *Worker) forgetSession(session *yamux.Session) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.session == session {
-		w.set(nil)
+		w.setSession(nil)
 	}
 }
 
-// set replaces the session. The caller must hold the lock.
-func (w *Worker) set(session *yamux.Session) {
+// setSession replaces the session. The caller must hold the lock.
+func (w *Worker) setSession(session *yamux.Session) {
 	w.session = session
 	close(w.changed)
 	w.changed = make(chan struct{})
 }
 
-// current returns the session, or nil, and a channel that is closed when it changes.
-func (w *Worker) current() (*yamux.Session, <-chan struct{}) {
+// currentSession returns the session, or nil, and a channel that is closed when it changes.
+func (w *Worker) currentSession() (*yamux.Session, <-chan struct{}) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.session, w.changed
 }
 
-// report sends events until the session is over.
-func (w *Worker) report(control io.Writer, e Event, over <-chan struct{}) {
-	for send(control, e) == nil {
+// sendEvents sends events until the session is over.
+func (w *Worker) sendEvents(control io.Writer, event Event, closed <-chan struct{}) {
+	for send(control, event) == nil {
 		select {
-		case e = <-w.events:
-		case <-over:
+		case event = <-w.events:
+		case <-closed:
 			return
 		}
 	}
 }
 
-// obey follows orders until the session is over.
-func (w *Worker) obey(control io.Reader) {
+// followOrders follows orders until the session is over.
+func (w *Worker) followOrders(control io.Reader) {
 	orders := bufio.NewReader(control)
 	var o Order
 	for receive(orders, &o) == nil {
 		if o == End {
 			w.end()
 		}
-		w.drain()
+		w.drain() // each order implies Drain
 	}
 }
 
-// EndAfterAbsence ends Ending when the worker has had no session for the given time.
+// EndAfterAbsence cancels the context Ending when the worker has had no session for the given time.
 func (w *Worker) EndAfterAbsence(limit time.Duration) {
 	go func() {
 		for w.Ending.Err() == nil {
-			session, changed := w.current()
+			session, changed := w.currentSession()
 			var expired <-chan time.Time
 			if session == nil {
 				expired = time.After(limit)
@@ -192,14 +197,14 @@ func (w *Worker) EndAfterAbsence(limit time.Duration) {
 
 // Dial connects to a node through the client. Without a session it waits for the next one.
 func (w *Worker) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	session, changed := w.current()
+	session, changed := w.currentSession()
 	for session == nil {
 		select {
 		case <-ctx.Done():
 			return nil, errors.New("the connection of ssh is broken")
 		case <-changed:
 		}
-		session, changed = w.current()
+		session, changed = w.currentSession()
 	}
 	s, err := session.OpenStream()
 	if err != nil {
@@ -207,7 +212,7 @@ func (w *Worker) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	}
 	conn := stream{s}
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	var refusal string
+	var refusal string // the client's error of dialing the node, or empty
 	if err = send(conn, addr); err == nil {
 		err = receive(conn, &refusal)
 	}
@@ -233,7 +238,7 @@ func (l lineWriter) Write(b []byte) (int, error) {
 	for line := range strings.Lines(string(b)) {
 		line = strings.TrimSuffix(line, "\n")
 		select {
-		case l.events <- Event{l.kind, line[:min(len(line), maxLineBytes)]}:
+		case l.events <- Event{Kind: l.kind, Text: line[:min(len(line), maxLineBytes)]}:
 		default:
 		}
 	}
@@ -250,7 +255,8 @@ func (w *Worker) Leave(last Event) {
 		return
 	}
 	for {
-		session, changed := w.current()
+		session, changed := w.currentSession()
+		// Without a session, unsent events wait for the next one, unless the worker must end.
 		if session == nil && (len(w.events) == 0 || w.Ending.Err() != nil) {
 			return
 		}

@@ -9,120 +9,125 @@ import (
 	"farm/tasks"
 )
 
-// Output prints the output of a task as it arrives. At the end it prints the rest, so that
-// each byte appears once.
+// Output prints the output of a task as it arrives. The live output can have gaps, and the farm
+// keeps only the beginning of a long output, and for a failed task its end. So Finish compares what
+// was shown with what was kept, prints the rest, and tells the user about missing bytes.
 type Output struct {
-	io            *Streams
-	out, err      *LineWriter
-	attempt       int
-	shown         [2][]byte // printed bytes of the current attempt: standard output, standard error
-	progressShown bool      // whether a progress line is visible
+	streams            *Streams
+	out, err           *LineWriter
+	attempt            int    // the number of the current attempt; 0 before the first output
+	shownOut, shownErr []byte // the printed bytes of the current attempt
+	progressShown      bool   // whether a progress line is visible
 
-	once       *onceWriter // drops the output that a later attempt repeats; can be nil
-	incomplete bool        // a part of the standard output was not printed
+	dedup      *dedupWriter // drops the output that a later attempt repeats; can be nil
+	incomplete bool         // a part of the standard output was not printed
 }
 
 // NewOutput returns the output of one task.
 func NewOutput(streams *Streams) *Output {
-	return &Output{io: streams, out: &LineWriter{W: streams.Out}, err: &LineWriter{W: streams.Err}}
+	return &Output{streams: streams, out: &LineWriter{W: streams.Out}, err: &LineWriter{W: streams.Err}}
 }
 
 // Follow prints the output of a task as it arrives, and returns the finished task.
 func (o *Output) Follow(ctx context.Context, client *tasks.Client, id string) (*tasks.Info, error) {
-	for e, err := range client.Watch(ctx, id) {
+	for event, err := range client.Watch(ctx, id) {
 		switch {
 		case err != nil:
 			return nil, err
-		case e.Output != nil:
-			o.Add(e.Output)
-		case e.Progress != nil:
-			o.progress(e.Progress)
-		case e.Task != nil:
-			o.Finish(e.Task)
-			return e.Task, nil
+		case event.Output != nil:
+			o.Add(event.Output)
+		case event.Progress != nil:
+			o.showProgress(event.Progress)
+		case event.Task != nil:
+			o.Finish(event.Task)
+			return event.Task, nil
 		}
 	}
 	return nil, fmt.Errorf("%w: the connection ended before task %s; \"farm task wait\" waits for it", tasks.ErrUnavailable, id)
 }
 
-// progress shows the progress of a task on a terminal. The next output replaces this line.
-func (o *Output) progress(p *tasks.Progress) {
-	if !o.io.CanReplaceLine() || p.Attempt < o.attempt {
+// showProgress shows the progress of a task on a terminal. The next output replaces this line.
+func (o *Output) showProgress(p *tasks.Progress) {
+	if !o.streams.CanReplaceLine() || p.Attempt < o.attempt {
 		return
 	}
-	fmt.Fprintf(o.io.Err, "%s%s", EraseLine, present.Visible(ProgressText(p)))
+	fmt.Fprintf(o.streams.Err, "%s%s", EraseLine, present.Visible(ProgressText(p)))
 	o.progressShown = true
 }
 
-func (o *Output) clear() {
+func (o *Output) eraseProgress() {
 	if o.progressShown {
-		fmt.Fprint(o.io.Err, EraseLine)
+		fmt.Fprint(o.streams.Err, EraseLine)
 		o.progressShown = false
 	}
 }
 
 // Add prints a piece of output.
-func (o *Output) Add(p *tasks.Output) {
-	o.clear()
-	if p.Attempt < o.attempt {
+func (o *Output) Add(piece *tasks.Output) {
+	o.eraseProgress()
+	if piece.Attempt < o.attempt {
 		return // output of an attempt that has been replaced
 	}
-	if p.Attempt > o.attempt {
+	if piece.Attempt > o.attempt {
 		if o.attempt > 0 {
-			if o.once == nil {
+			if o.dedup == nil { // otherwise the new attempt may continue the line
 				o.out.EndLine()
 			}
 			o.err.EndLine()
-			o.io.Message("attempt %d", p.Attempt)
+			o.streams.Message("attempt %d", piece.Attempt)
 		}
-		o.beginAttempt(p.Attempt)
+		o.beginAttempt(piece.Attempt)
 	}
-	i, w := 0, o.out
-	if p.Stderr {
-		i, w = 1, o.err
+	shown, w := &o.shownOut, o.out
+	if piece.Stderr {
+		shown, w = &o.shownErr, o.err
 	}
-	o.shown[i] = append(o.shown[i], p.Data...)
-	fmt.Fprintf(w, "%s", p.Data)
+	*shown = append(*shown, piece.Data...)
+	fmt.Fprintf(w, "%s", piece.Data)
 }
 
 func (o *Output) beginAttempt(number int) {
-	o.attempt, o.shown = number, [2][]byte{}
-	if o.once != nil {
-		o.once.restart()
+	o.attempt = number
+	o.shownOut, o.shownErr = nil, nil
+	if o.dedup != nil {
+		o.dedup.restart()
 	}
 }
 
 // Finish prints the output of a finished task that has not arrived yet.
-func (o *Output) Finish(t *tasks.Info) {
-	o.clear()
-	if t.Attempt != o.attempt {
-		o.beginAttempt(t.Attempt)
+func (o *Output) Finish(task *tasks.Info) {
+	o.eraseProgress()
+	if task.Attempt != o.attempt {
+		o.beginAttempt(task.Attempt)
 	}
-	o.printRest(o.out, t.Stdout, string(o.shown[0]))
-	o.printRest(o.err, t.Stderr, string(o.shown[1]))
-	missing := missingOutput(t.StdoutCut, t.StdoutBytes, len(t.Stdout), len(o.shown[0]))
-	o.incomplete = o.incomplete || missing > 0
-	missing = o.printEnd(o.out, t.StdoutEnd, missing)
-	missing += o.printEnd(o.err, t.StderrEnd, missingOutput(t.StderrCut, t.StderrBytes, len(t.Stderr), len(o.shown[1])))
-	if o.io.OutTerm || t.Value != nil || t.Missing != "" {
-		o.out.EndLine() // the next text begins on a new line
+	o.printRest(o.out, task.Stdout, string(o.shownOut))
+	o.printRest(o.err, task.Stderr, string(o.shownErr))
+	missingOut := missingOutput(task.StdoutCut, task.StdoutBytes, len(task.Stdout), len(o.shownOut))
+	missingErr := missingOutput(task.StderrCut, task.StderrBytes, len(task.Stderr), len(o.shownErr))
+	o.incomplete = o.incomplete || missingOut > 0
+	missing := o.printEnd(o.out, task.StdoutEnd, missingOut)
+	missing += o.printEnd(o.err, task.StderrEnd, missingErr)
+	// A file or pipe gets an added line break only if further text follows.
+	hasValue := task.Value != nil || task.Missing != "" // Missing is why a value has no JSON
+	if o.streams.OutTerm || hasValue {
+		o.out.EndLine()
 	}
-	if o.io.ErrTerm || missing > 0 || t.State != tasks.Succeeded {
+	if o.streams.ErrTerm || missing > 0 || task.State != tasks.Succeeded {
 		o.err.EndLine()
 	}
 	if missing > 0 {
-		o.io.Message("%d bytes of the output are missing, because the task printed more than farm keeps", missing)
+		o.streams.Message("%d bytes of the output are missing, because the task printed more than farm keeps", missing)
 	}
-	if warning := SlowWarning(t); warning != "" {
+	if warning := SlowWarning(task); warning != "" {
 		o.EndLines()
-		o.io.Message("%s", warning)
+		o.streams.Message("%s", warning)
 	}
 }
 
 // ShowWarnings prints only the warnings in the log of a finished task. They can say that its value
 // lacks something.
-func (o *Output) ShowWarnings(t *tasks.Info) {
-	for line := range strings.Lines(t.Stderr + "\n" + t.StderrEnd) {
+func (o *Output) ShowWarnings(task *tasks.Info) {
+	for line := range strings.Lines(task.Stderr + "\n" + task.StderrEnd) {
 		if strings.HasPrefix(line, "warning: ") {
 			fmt.Fprintln(o.err, present.Visible(strings.TrimSpace(line)))
 		}
@@ -131,11 +136,11 @@ func (o *Output) ShowWarnings(t *tasks.Info) {
 
 // SlowWarning returns the warning of a task that was slow because it had to load or encode a large
 // variable, or "". Only one task of a namespace gets that warning.
-func SlowWarning(t *tasks.Info) string {
-	if len(t.Slow) == 0 {
+func SlowWarning(task *tasks.Info) string {
+	if len(task.Slow) == 0 {
 		return ""
 	}
-	return present.Visible(t.Notice)
+	return present.Visible(task.Notice)
 }
 
 // printEnd prints the last bytes of a stream that was cut, which the farm keeps for a failed task.
@@ -147,9 +152,10 @@ func (o *Output) printEnd(w *LineWriter, end string, missing int64) int64 {
 	}
 	if gap := missing - int64(len(end)); gap > 0 {
 		o.EndLines()
-		o.io.Message("%d bytes of the output are missing here, because the task printed more than farm keeps", gap)
+		o.streams.Message("%d bytes of the output are missing here, because the task printed more than farm keeps", gap)
 	}
-	fmt.Fprint(w, end[max(int64(len(end))-missing, 0):])
+	alreadyShown := max(int64(len(end))-missing, 0)
+	fmt.Fprint(w, end[alreadyShown:])
 	return 0
 }
 
@@ -171,11 +177,10 @@ func (o *Output) printRest(w *LineWriter, kept, shown string) {
 	switch {
 	case strings.HasPrefix(kept, shown):
 		fmt.Fprint(w, kept[len(shown):])
-	case strings.HasPrefix(shown, kept): // everything was shown, and farm kept only the beginning
-	default:
+	case !strings.HasPrefix(shown, kept): // otherwise everything was shown, and farm kept only the beginning
 		o.incomplete = o.incomplete || w == o.out
 		o.EndLines()
-		o.io.Message("some output was lost during a reconnect; \"farm logs\" prints all of it")
+		o.streams.Message("some output was lost during a reconnect; \"farm logs\" prints all of it")
 	}
 }
 

@@ -13,8 +13,8 @@ func TestDumbTerminal(t *testing.T) {
 		t.Setenv("TERM", name)
 		var errs strings.Builder
 		o := NewOutput(&Streams{Out: &strings.Builder{}, Err: &errs, ErrTerm: true})
-		o.progress(&tasks.Progress{Done: 1, Total: 2, Message: "half\x1b[2J"})
-		o.clear()
+		o.showProgress(&tasks.Progress{Done: 1, Total: 2, Message: "half\x1b[2J"})
+		o.eraseProgress()
 		if got := strings.Contains(errs.String(), "\r"); got != want || strings.Contains(errs.String(), "[2J\x1b") {
 			t.Errorf("TERM=%s: %q", name, errs.String())
 		}

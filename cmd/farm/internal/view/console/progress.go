@@ -13,13 +13,13 @@ import (
 // Progress is a line on standard error that is replaced regularly. Without a suitable
 // terminal it does nothing.
 type Progress struct {
-	s    *Streams
-	mu   sync.Mutex // serializes the calls of End
-	stop chan struct{}
-	done sync.WaitGroup
+	streams *Streams
+	mu      sync.Mutex // serializes the calls of End
+	stop    chan struct{}
+	done    sync.WaitGroup
 
 	screen   sync.Mutex // guards the following fields and the last line of the terminal
-	drawn    int        // number of lines
+	drawn    int        // the number of lines that are on the screen
 	paused   bool
 	lineOpen bool // the last line has output, which the progress line must not replace
 }
@@ -37,11 +37,11 @@ func (s *Streams) Progress(line func() string) *Progress {
 
 // ProgressLines is Progress with several lines, which must fit on the screen.
 func (s *Streams) ProgressLines(lines func() []string) *Progress {
-	p := &Progress{s: s, stop: make(chan struct{})}
+	p := &Progress{streams: s, stop: make(chan struct{})}
 	if !s.CanReplaceLine() {
 		return p
 	}
-	s.bar.Store(p)
+	s.progress.Store(p)
 	p.done.Go(func() {
 		tick := time.NewTicker(progressEvery)
 		defer tick.Stop()
@@ -58,7 +58,7 @@ func (s *Streams) ProgressLines(lines func() []string) *Progress {
 	return p
 }
 
-// draw replaces the progress line.
+// draw replaces the progress lines. Without lines, it only erases them.
 func (p *Progress) draw(lines []string) {
 	p.screen.Lock()
 	defer p.screen.Unlock()
@@ -69,12 +69,12 @@ func (p *Progress) draw(lines []string) {
 		lines[i] = present.Visible(line)
 		// EraseLine erases only the last row of a line that has wrapped, so each update would leave
 		// a row behind.
-		if p.s.errWidth > 0 {
-			lines[i] = present.Truncate(lines[i], p.s.errWidth-1)
+		if p.streams.errWidth > 0 {
+			lines[i] = present.Truncate(lines[i], p.streams.errWidth-1)
 		}
 	}
 	text := strings.Join(lines, "\n")
-	fmt.Fprint(p.s.Err, p.eraser()+text)
+	fmt.Fprint(p.streams.Err, p.eraser()+text)
 	p.drawn = 0
 	if text != "" {
 		p.drawn = len(lines)
@@ -88,15 +88,15 @@ func (p *Progress) eraser() string {
 	return EraseLine + strings.Repeat(lineUp+EraseLine, max(p.drawn-1, 0))
 }
 
-// hide erases the progress line, so that the caller can print whole lines. The line returns with
-// the first update after release. p may be nil.
+// hide erases the progress line, and locks the screen until the call of release, so that the caller
+// can print whole lines. The line returns with the next update. p may be nil.
 func (p *Progress) hide() (release func()) {
 	if p == nil {
 		return func() {}
 	}
 	p.screen.Lock()
 	if p.drawn > 0 {
-		fmt.Fprint(p.s.Err, p.eraser())
+		fmt.Fprint(p.streams.Err, p.eraser())
 		p.drawn = 0
 	}
 	return p.screen.Unlock
@@ -106,7 +106,8 @@ func (p *Progress) hide() (release func()) {
 // way.
 func (p *Progress) Pause() (resume func()) {
 	set := func(paused bool) {
-		defer p.hide()()
+		release := p.hide() // takes the lock of paused
+		defer release()
 		p.paused = paused
 	}
 	set(true)

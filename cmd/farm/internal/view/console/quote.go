@@ -4,9 +4,9 @@ import "fmt"
 
 // QuoteStart returns the beginning of a text in quotes, for messages.
 func QuoteStart(s string) string {
-	const most = 60
-	if len(s) > most {
-		return fmt.Sprintf("%q…", s[:most])
+	const maxBytes = 60
+	if len(s) > maxBytes {
+		return fmt.Sprintf("%q…", s[:maxBytes])
 	}
 	return fmt.Sprintf("%q", s)
 }

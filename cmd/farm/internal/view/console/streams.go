@@ -29,13 +29,14 @@ type Streams struct {
 	errWidth int  // the same for Err
 	Color    bool
 
-	// bar is the latest progress line; nil if there was none. Any goroutine can write a message.
-	bar atomic.Pointer[Progress]
+	// progress is the latest progress line; nil if there was none. Any goroutine can write a
+	// message.
+	progress atomic.Pointer[Progress]
 
 	// Template is the parsed template of -o, or nil if objects are printed as JSON.
 	Template *template.Template
-	// interrupts is the function that receives signals instead of the command. See OnSignal.
-	interrupts atomic.Pointer[func(os.Signal) bool]
+	// signalHandler is the function that receives signals instead of the command. See OnSignal.
+	signalHandler atomic.Pointer[func(os.Signal) bool]
 }
 
 // Standard returns the streams of the process.
@@ -82,21 +83,22 @@ func (s *Streams) ReportFailedWrites(failed func(cause error)) {
 	}
 }
 
-func (o *reportingWriter) Write(b []byte) (int, error) {
-	n, err := o.w.Write(b)
+func (r *reportingWriter) Write(b []byte) (int, error) {
+	n, err := r.w.Write(b)
 	if err != nil {
 		var path *os.PathError
 		if errors.As(err, &path) {
 			err = path.Err
 		}
 		err = fmt.Errorf("%w: %w", ErrOutput, err)
-		o.onFailure(err)
+		r.onFailure(err)
 	}
 	return n, err
 }
 
 // OutFile returns standard output if it is a file or a pipe, and otherwise nil.
 func (s *Streams) OutFile() *os.File {
+	// ReportFailedWrites has wrapped each standard output that is no terminal.
 	if out, ok := s.Out.(*reportingWriter); ok {
 		f, _ := out.w.(*os.File)
 		return f
@@ -106,12 +108,13 @@ func (s *Streams) OutFile() *os.File {
 
 // WritesTo reports whether standard output goes to the given file.
 func (s *Streams) WritesTo(file os.FileInfo) bool {
-	own, err := s.OutFile().Stat() // Stat of a nil file returns an error
-	return err == nil && os.SameFile(file, own)
+	stdout, err := s.OutFile().Stat() // Stat of a nil file returns an error
+	return err == nil && os.SameFile(file, stdout)
 }
 
-// MakeOutPrivate prepares standard output for a token, a key or a backup. Call it before the farm
-// creates a secret that it cannot show again.
+// MakeOutPrivate prepares standard output for a token, a key or a backup, so that only its owner
+// can read a file to which it is redirected. Call it before the farm creates a secret that it
+// cannot show again.
 func (s *Streams) MakeOutPrivate() error {
 	if out, ok := s.Out.(*reportingWriter); ok {
 		return atomicfile.MakePrivate(out.w)
@@ -119,15 +122,20 @@ func (s *Streams) MakeOutPrivate() error {
 	return atomicfile.MakePrivate(s.Out)
 }
 
+// hideProgress keeps the progress line, if there is one, off the screen until the call of release.
+func (s *Streams) hideProgress() (release func()) { return s.progress.Load().hide() }
+
 // Message writes a message to standard error.
 func (s *Streams) Message(format string, args ...any) {
-	defer s.bar.Load().hide()()
+	release := s.hideProgress()
+	defer release()
 	fmt.Fprintf(s.Err, "farm: %s\n", present.Visible(fmt.Sprintf(format, args...)))
 }
 
 // Lines writes the lines of another program to standard error.
 func (s *Streams) Lines(text string) {
-	defer s.bar.Load().hide()()
+	release := s.hideProgress()
+	defer release()
 	fmt.Fprintln(s.Err, present.Visible(text))
 }
 
@@ -152,7 +160,8 @@ func (s *Streams) JSONOut() io.Writer {
 type terminalJSON struct{ s *Streams }
 
 func (t terminalJSON) Write(b []byte) (int, error) {
-	defer t.s.bar.Load().hide()()
+	release := t.s.hideProgress()
+	defer release()
 	if _, err := io.WriteString(t.s.Out, t.s.JSONText(b)); err != nil {
 		return 0, err
 	}
@@ -168,15 +177,26 @@ func (s *Streams) TextOut() io.Writer {
 	return s.Out
 }
 
-// terminalText writes to a terminal, and keeps the progress line away while a line is incomplete.
+// terminalText writes to a standard output that is a terminal.
 type terminalText struct{ s *Streams }
 
-func (t terminalText) Write(b []byte) (int, error) {
-	defer t.s.bar.Load().hide()()
-	if bar := t.s.bar.Load(); bar != nil && len(b) > 0 {
-		bar.lineOpen = b[len(b)-1] != '\n'
+func (t terminalText) Write(b []byte) (int, error) { return t.s.writeAboveProgress(t.s.Out, b) }
+
+// TextErr is like TextOut, for standard error.
+func (s *Streams) TextErr() io.Writer { return errorText{s} }
+
+type errorText struct{ s *Streams }
+
+func (t errorText) Write(b []byte) (int, error) { return t.s.writeAboveProgress(t.s.Err, b) }
+
+// writeAboveProgress writes b to w, and keeps the progress line away while a line is incomplete.
+func (s *Streams) writeAboveProgress(w io.Writer, b []byte) (int, error) {
+	release := s.hideProgress()
+	defer release()
+	if progress := s.progress.Load(); progress != nil && len(b) > 0 {
+		progress.lineOpen = b[len(b)-1] != '\n'
 	}
-	return t.s.Out.Write(b)
+	return w.Write(b)
 }
 
 // PrintField writes one line with a name and its value. The name fills nameWidth columns.
@@ -187,8 +207,17 @@ func (s *Streams) PrintField(nameWidth int, name, value string) {
 // CanReplaceLine reports whether standard error is a terminal on which a line can be replaced.
 func (s *Streams) CanReplaceLine() bool { return s.ErrTerm && os.Getenv("TERM") != "dumb" }
 
-// colors has the ANSI colours of the words for states and roles.
-var colors = map[string]string{"succeeded": "32", "failed": "31", "cancelled": "33", "running": "36", "leader": "1", "draining": "33", "away": "31"}
+// The ANSI codes of colours.
+const (
+	bold   = "1"
+	red    = "31"
+	green  = "32"
+	yellow = "33"
+	cyan   = "36"
+)
+
+// colors has the colours of the words for states and roles.
+var colors = map[string]string{"succeeded": green, "failed": red, "cancelled": yellow, "running": cyan, "leader": bold, "draining": yellow, "away": red}
 
 // colored returns text in a colour if the output may have colours.
 func (s *Streams) colored(text, color string) string {
@@ -199,7 +228,7 @@ func (s *Streams) colored(text, color string) string {
 }
 
 // Bold returns text in bold if the output may have colours.
-func (s *Streams) Bold(text string) string { return s.colored(text, "1") }
+func (s *Streams) Bold(text string) string { return s.colored(text, bold) }
 
 // TimeText returns a time as text: relative for a terminal, RFC 3339 for programs.
 func (s *Streams) TimeText(t time.Time) string {
@@ -221,7 +250,7 @@ func (s *Streams) TimeText(t time.Time) string {
 	return t.Local().Format(time.DateTime)
 }
 
-// LineWriter writes to w and remembers whether the last line has no line break yet.
+// LineWriter writes to W and remembers whether the last line has no line break yet.
 type LineWriter struct {
 	W    io.Writer
 	open bool
@@ -276,13 +305,13 @@ func (s *Streams) OnInterrupt(f func()) (release func()) {
 // OnSignal is like OnInterrupt for all signals that end a command. f reports whether it has handled
 // one.
 func (s *Streams) OnSignal(f func(os.Signal) bool) (release func()) {
-	s.interrupts.Store(&f)
-	return func() { s.interrupts.CompareAndSwap(&f, nil) }
+	s.signalHandler.Store(&f)
+	return func() { s.signalHandler.CompareAndSwap(&f, nil) }
 }
 
 // PassInterrupt passes a signal to the function of OnSignal. It reports whether that has handled
 // it.
 func (s *Streams) PassInterrupt(signal os.Signal) bool {
-	f := s.interrupts.Load()
+	f := s.signalHandler.Load()
 	return f != nil && (*f)(signal)
 }

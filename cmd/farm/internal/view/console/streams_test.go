@@ -11,10 +11,10 @@ import (
 func TestOutputErasesTheProgressLine(t *testing.T) {
 	var screen strings.Builder
 	s := &Streams{Out: &screen, Err: &screen, OutTerm: true, ErrTerm: true}
-	s.bar.Store(&Progress{s: s})
-	s.bar.Load().draw([]string{"0/2"})
+	s.progress.Store(&Progress{streams: s})
+	s.progress.Load().draw([]string{"0/2"})
 	fmt.Fprintln(s.JSONOut(), "\"\u009b\"")
-	s.bar.Load().draw([]string{"1/2"})
+	s.progress.Load().draw([]string{"1/2"})
 	s.Message("a")
 	s.Message("b")
 	const want = `<0/2<"\u009b"` + "\n<1/2<farm: a\nfarm: b\n"
@@ -26,9 +26,9 @@ func TestOutputErasesTheProgressLine(t *testing.T) {
 func TestOutputErasesAllProgressLines(t *testing.T) {
 	var screen strings.Builder
 	s := &Streams{Err: &screen, ErrTerm: true}
-	s.bar.Store(&Progress{s: s})
-	s.bar.Load().draw([]string{"a", "b", "c"})
-	s.bar.Load().draw([]string{"d", "e"})
+	s.progress.Store(&Progress{streams: s})
+	s.progress.Load().draw([]string{"a", "b", "c"})
+	s.progress.Load().draw([]string{"d", "e"})
 	s.Message("f")
 	const want = "<a\nb\nc<^<^<d\ne<^<farm: f\n"
 	if got := strings.NewReplacer(EraseLine, "<", "\x1b[A", "^").Replace(screen.String()); got != want {
@@ -38,7 +38,7 @@ func TestOutputErasesAllProgressLines(t *testing.T) {
 
 func TestProgressLineDoesNotWrap(t *testing.T) {
 	var screen strings.Builder
-	p := &Progress{s: &Streams{Err: &screen, ErrTerm: true, errWidth: 20}}
+	p := &Progress{streams: &Streams{Err: &screen, ErrTerm: true, errWidth: 20}}
 	p.draw([]string{"8/30 rounds; round 9 waits for worker lab7"})
 	if want := EraseLine + "8/30 rounds; round…"; screen.String() != want {
 		t.Errorf("got %q, want %q", screen.String(), want)

@@ -12,59 +12,59 @@ import (
 // Table collects rows and prints them. A terminal receives aligned columns with headings.
 // Programs receive lines with tabs, without headings.
 type Table struct {
-	s        *Streams
+	streams  *Streams
 	head     []string
 	rows     [][]string
-	cause    string   // heading of the column with the error or result
+	readable string   // heading of the column that must remain readable
 	optional []string // headings of columns that can be omitted on a narrow terminal
 }
 
 const (
-	columnGap  = 2
-	leastCut   = 6  // smallest width to which a column is shortened
-	leastCause = 30 // optional columns are omitted before the column cause gets narrower than this
+	columnGap        = 2
+	minColumnWidth   = 6  // smallest width to which a column is shortened
+	minReadableWidth = 30 // optional columns are omitted before the readable column gets narrower than this
 )
 
 // Table returns an empty table with these headings.
-func (s *Streams) Table(head ...string) *Table { return &Table{s: s, head: head} }
+func (s *Streams) Table(head ...string) *Table { return &Table{streams: s, head: head} }
 
 // KeepReadable names the column that must remain readable on a narrow terminal, which is usually
 // the one with an error or result. The optional columns are omitted to make room for it, in the
 // given order. The table need not have each optional column.
-func (t *Table) KeepReadable(cause string, optional ...string) *Table {
-	t.cause, t.optional = cause, optional
+func (t *Table) KeepReadable(heading string, optional ...string) *Table {
+	t.readable, t.optional = heading, optional
 	return t
 }
 
 // Row adds a row.
 func (t *Table) Row(cells ...any) {
-	r := make([]string, len(cells))
+	row := make([]string, len(cells))
 	for i, c := range cells {
-		r[i] = fmt.Sprint(c)
-		if t.s.OutTerm && r[i] == "" {
-			r[i] = "-"
+		row[i] = fmt.Sprint(c)
+		if t.streams.OutTerm && row[i] == "" {
+			row[i] = "-"
 		}
-		r[i] = present.Visible(strings.NewReplacer("\t", " ", "\n", " ").Replace(r[i]))
+		row[i] = present.Visible(strings.NewReplacer("\t", " ", "\n", " ").Replace(row[i]))
 	}
-	t.rows = append(t.rows, r)
+	t.rows = append(t.rows, row)
 }
 
 // Print writes the table to standard output.
 func (t *Table) Print() {
-	if !t.s.OutTerm {
-		for _, r := range t.rows {
-			fmt.Fprintln(t.s.Out, strings.Join(r, "\t"))
+	if !t.streams.OutTerm {
+		for _, row := range t.rows {
+			fmt.Fprintln(t.streams.Out, strings.Join(row, "\t"))
 		}
 		return
 	}
 	widths := t.widths()
-	last := len(widths) - 1
+	last := len(widths) - 1 // the last column that is not omitted
 	for widths[last] == 0 {
 		last--
 	}
-	w := bufio.NewWriter(t.s.Out)
-	for n, r := range append([][]string{t.head}, t.rows...) {
-		for i, cell := range r[:last+1] {
+	w := bufio.NewWriter(t.streams.Out)
+	for n, row := range append([][]string{t.head}, t.rows...) {
+		for i, cell := range row[:last+1] {
 			if widths[i] == 0 {
 				continue
 			}
@@ -74,10 +74,10 @@ func (t *Table) Print() {
 				pad = ""
 			}
 			color := colors[cell]
-			if n == 0 {
-				color = "1" // bold, for the headings
+			if isHeading := n == 0; isHeading {
+				color = bold
 			}
-			fmt.Fprint(w, t.s.colored(shown, color), pad)
+			fmt.Fprint(w, t.streams.colored(shown, color), pad)
 		}
 		fmt.Fprintln(w)
 	}
@@ -88,31 +88,38 @@ func (t *Table) Print() {
 // keeps its full width, because users copy it into other commands.
 func (t *Table) widths() []int {
 	widths := make([]int, len(t.head))
-	for _, r := range append([][]string{t.head}, t.rows...) {
-		for i, cell := range r {
+	for _, row := range append([][]string{t.head}, t.rows...) {
+		for i, cell := range row {
 			widths[i] = max(widths[i], present.Columns(cell))
 		}
 	}
-	cause := slices.Index(t.head, t.cause)
-	if cause > 0 {
-		t.omitColumns(widths, cause)
+	readable := slices.Index(t.head, t.readable)
+	if readable > 0 {
+		t.omitColumns(widths, readable)
 	}
-	for t.s.Width > 0 && tableWidth(widths) > t.s.Width {
-		widest := 0
-		for i, w := range widths {
-			if i > 0 && i != cause && w > leastCut && (widest == 0 || w >= widths[widest]) {
-				widest = i
-			}
-		}
-		if widest == 0 && cause > 0 && widths[cause] > leastCut {
-			widest = cause
-		}
-		if widest == 0 {
+	for t.streams.Width > 0 && tableWidth(widths) > t.streams.Width {
+		i, ok := columnToShorten(widths, readable)
+		if !ok {
 			break
 		}
-		widths[widest]--
+		widths[i]--
 	}
 	return widths
+}
+
+// columnToShorten returns the index of the widest column that can get narrower. That is never the
+// first column, and the readable column only if no other is left. readable can be -1.
+func columnToShorten(widths []int, readable int) (widest int, ok bool) {
+	for i, width := range widths {
+		canShorten := i > 0 && i != readable && width > minColumnWidth
+		if canShorten && (!ok || width >= widths[widest]) {
+			widest, ok = i, true
+		}
+	}
+	if !ok && readable > 0 && widths[readable] > minColumnWidth {
+		return readable, true
+	}
+	return widest, ok
 }
 
 // tableWidth returns the width of a table with these columns.
@@ -126,11 +133,12 @@ func tableWidth(widths []int) int {
 	return sum
 }
 
-// omitColumns omits optional columns until there is space for the cause. It begins with columns
-// that have no values.
-func (t *Table) omitColumns(widths []int, cause int) {
+// omitColumns sets the widths of optional columns to 0 until the table leaves minReadableWidth for
+// the readable column. It begins with columns that have no values.
+func (t *Table) omitColumns(widths []int, readable int) {
 	tooWide := func() bool {
-		return t.s.Width > 0 && tableWidth(widths)-max(0, widths[cause]-leastCause) > t.s.Width
+		spare := max(0, widths[readable]-minReadableWidth)
+		return t.streams.Width > 0 && tableWidth(widths)-spare > t.streams.Width
 	}
 	for _, emptyOnly := range []bool{true, false} {
 		for _, name := range t.optional {
@@ -138,13 +146,14 @@ func (t *Table) omitColumns(widths []int, cause int) {
 			if i < 0 {
 				continue
 			}
-			hasValue := slices.ContainsFunc(t.rows, func(r []string) bool { return r[i] != "-" })
+			hasValue := slices.ContainsFunc(t.rows, func(row []string) bool { return row[i] != "-" })
 			if tooWide() && (!emptyOnly || !hasValue) {
 				widths[i] = 0
 			}
 		}
 	}
-	if len(t.optional) > 0 && !tooWide() && t.s.Width > 0 {
-		widths[cause] -= max(0, tableWidth(widths)-t.s.Width)
+	// If the readable column can give up the remaining excess, the other columns stay whole.
+	if len(t.optional) > 0 && !tooWide() && t.streams.Width > 0 {
+		widths[readable] -= max(0, tableWidth(widths)-t.streams.Width)
 	}
 }

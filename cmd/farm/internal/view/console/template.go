@@ -10,6 +10,9 @@ import (
 	"text/template"
 )
 
+// The flag -o prints an object through a text/template, which sees the same names and values as
+// --json prints.
+
 // ErrTemplate is the error of a template of -o that does not fit its object.
 var ErrTemplate = errors.New("-o")
 
@@ -58,13 +61,13 @@ func fieldsOf(v reflect.Value) any {
 	}
 	switch v.Kind() {
 	case reflect.Pointer, reflect.Interface:
-		if v.IsNil() {
-			if v.Kind() == reflect.Pointer {
-				return fieldsOf(reflect.Zero(v.Type().Elem()))
-			}
-			return nil
+		if !v.IsNil() {
+			return fieldsOf(v.Elem())
 		}
-		return fieldsOf(v.Elem())
+		if v.Kind() == reflect.Pointer { // a template can name the fields of an absent struct too
+			return fieldsOf(reflect.Zero(v.Type().Elem()))
+		}
+		return nil
 	case reflect.Struct:
 		out := map[string]any{}
 		for _, f := range reflect.VisibleFields(v.Type()) {
@@ -88,8 +91,9 @@ func fieldsOf(v reflect.Value) any {
 // JSONName returns the name of a field in JSON, or "" if JSON does not have the field.
 func JSONName(f reflect.StructField) string {
 	name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+	isInlined := f.Anonymous && name == "" // JSON has the fields of an embedded struct instead
 	switch {
-	case name == "-" || !f.IsExported() || f.Anonymous && name == "": // JSON has the fields of an embedded struct instead
+	case name == "-" || !f.IsExported() || isInlined:
 		return ""
 	case name == "":
 		return f.Name

@@ -13,6 +13,10 @@ import (
 	"text/template"
 )
 
+// This file makes the numbers in a user's JSON value behave as numbers in a template of -o: they
+// print as they were spelled, printf can format them, a zero is false, and lt, eq and the other
+// comparisons accept any two of them.
+
 // number is a number in a user's value. It keeps its spelling, because a float64 would round a
 // large integer, and would print 1000000.5 with an exponent.
 type number string
@@ -32,27 +36,30 @@ func (n number) Format(f fmt.State, verb rune) {
 
 // zero is a number such as 0 or 0.00, which must be false in a condition. The type number cannot do
 // that, because a template takes each string for true unless it is empty. An empty slice is false.
-// So a zero is a slice of length 0, which keeps its spelling in its spare capacity: z[:1][0].
+// So a zero is a slice of length 0, which keeps its spelling in its spare capacity.
 type zero []number
 
-func (z zero) MarshalJSON() ([]byte, error)  { return z[:1][0].MarshalJSON() }
-func (z zero) Format(f fmt.State, verb rune) { z[:1][0].Format(f, verb) }
+func newZero(spelling number) zero { return zero{spelling}[:0] }
+
+func (z zero) spelling() number              { return z[:1][0] }
+func (z zero) MarshalJSON() ([]byte, error)  { return z.spelling().MarshalJSON() }
+func (z zero) Format(f fmt.State, verb rune) { z.spelling().Format(f, verb) }
 
 // withNumbers replaces each json.Number in a decoded value by a number or a zero.
 func withNumbers(v any) any {
 	switch v := v.(type) {
 	case json.Number:
 		if f, _ := v.Float64(); f == 0 {
-			return zero{number(v)}[:0]
+			return newZero(number(v))
 		}
 		return number(v)
 	case []any:
-		for i, x := range v {
-			v[i] = withNumbers(x)
+		for i, elem := range v {
+			v[i] = withNumbers(elem)
 		}
 	case map[string]any:
-		for key, x := range v {
-			v[key] = withNumbers(x)
+		for key, elem := range v {
+			v[key] = withNumbers(elem)
 		}
 	}
 	return v
@@ -95,21 +102,21 @@ func compare(a, b any) order {
 	if isText(a) && isText(b) {
 		return order(strings.Compare(fmt.Sprint(a), fmt.Sprint(b)))
 	}
-	x, y := strings.TrimSpace(fmt.Sprint(a)), strings.TrimSpace(fmt.Sprint(b))
-	i, isWholeX := new(big.Int).SetString(x, 10)
-	j, isWholeY := new(big.Int).SetString(y, 10)
-	if isWholeX && isWholeY {
-		return order(i.Cmp(j))
+	textA, textB := strings.TrimSpace(fmt.Sprint(a)), strings.TrimSpace(fmt.Sprint(b))
+	intA, isIntA := new(big.Int).SetString(textA, 10)
+	intB, isIntB := new(big.Int).SetString(textB, 10)
+	if isIntA && isIntB {
+		return order(intA.Cmp(intB))
 	}
-	f, errX := strconv.ParseFloat(x, 64)
-	g, errY := strconv.ParseFloat(y, 64)
+	floatA, errA := strconv.ParseFloat(textA, 64)
+	floatB, errB := strconv.ParseFloat(textB, 64)
 	switch {
-	case errX != nil || errY != nil:
+	case errA != nil || errB != nil:
 		return incomparable
-	case math.IsNaN(f) || math.IsNaN(g):
+	case math.IsNaN(floatA) || math.IsNaN(floatB):
 		return unordered
 	}
-	return order(cmp.Compare(f, g))
+	return order(cmp.Compare(floatA, floatB))
 }
 
 func isText(v any) bool {
@@ -121,13 +128,15 @@ func isText(v any) bool {
 // lists and objects can only be compared with nil.
 func equalsAny(a, first any, more ...any) (bool, error) {
 	for _, b := range append([]any{first}, more...) {
-		switch o := compare(a, b); {
-		case o == equal:
+		switch result := compare(a, b); {
+		case result == equal:
 			return true, nil
-		case o != incomparable: // comparable, but not equal
+		case result != incomparable:
+			continue
 		case a == nil && b == nil:
 			return true, nil
-		case a == nil || b == nil: // nil differs from every other value
+		case a == nil || b == nil:
+			continue // nil differs from every other value
 		case isComposite(a) || isComposite(b):
 			return false, mismatch(a, b)
 		case a == b:
@@ -137,6 +146,7 @@ func equalsAny(a, first any, more ...any) (bool, error) {
 	return false, nil
 }
 
+// isComposite reports whether v is a list or an object.
 func isComposite(v any) bool {
 	_, isZero := v.(zero)
 	return !isZero && !reflect.TypeOf(v).Comparable()

@@ -12,8 +12,8 @@ import (
 // receive the whole value.
 const MaxShown = 64 << 10
 
-// ValueText returns the text for a value. A terminal shows the form for people if there is one.
-// Files and pipes always receive the JSON.
+// ValueText returns the text for a value. A terminal gets shown, which is the form for people,
+// unless that is empty. Files and pipes always receive the JSON.
 func (s *Streams) ValueText(json []byte, shown string) string {
 	if !s.OutTerm || shown == "" || json == nil {
 		return string(json)
@@ -29,7 +29,7 @@ func (s *Streams) PrintValue(prefix, text string) {
 		return
 	}
 	fmt.Fprintf(s.Out, "%s%s…\n", prefix, s.JSONText([]byte(strings.ToValidUTF8(text[:MaxShown], ""))))
-	if strings.HasSuffix(text, "…") {
+	if strings.HasSuffix(text, "…") { // the text was cut before, so the full size is unknown
 		s.Message("this is the beginning; a cell can print other parts")
 		return
 	}

@@ -22,19 +22,22 @@ import (
 	"farm/tasks"
 )
 
+// This file reads NumPy's .npy files, whose content becomes one Go value instead of a sequence of
+// records.
+
 // ReadArray reads the files as one array that takes at most limit bytes. Several files are joined
 // along their first dimension. If the first file is no .npy file, ReadArray returns nil and leaves
 // all files unread.
-func (o *Reader) ReadArray(ctx context.Context, limit int64) (*npy.Array, error) {
-	if _, err := o.CheckInputs(); err != nil {
+func (r *Reader) ReadArray(ctx context.Context, limit int64) (*npy.Array, error) {
+	if _, err := r.CheckInputs(); err != nil {
 		return nil, err
 	}
 	var array *npy.Array
 	done := make(chan error, 1)
 	go func() { // a read of a pipe can block until the process ends
 		var err error
-		if len(o.Paths) > 0 && o.isArray(o.Paths[0]) {
-			array, err = o.joinArrays(limit)
+		if len(r.Paths) > 0 && r.isArray(r.Paths[0]) {
+			array, err = r.joinArrays(limit)
 		}
 		done <- err
 	}()
@@ -47,65 +50,70 @@ func (o *Reader) ReadArray(ctx context.Context, limit int64) (*npy.Array, error)
 }
 
 // isArray reports whether a file is a .npy file. It leaves the errors to the reading of that file.
-func (o *Reader) isArray(path string) bool {
+func (r *Reader) isArray(path string) bool {
 	if path == records.Stdin {
-		return o.isArrayOnStdin()
+		return r.isArrayOnStdin()
 	}
 	// Reading the beginning of a pipe would consume it, so judge by the name.
-	if isRegular, _ := o.checkInput(path); !isRegular {
-		return cmp.Or(o.Format, records.FormatOf(path)) == records.NPY
+	if isRegular, _ := r.checkInput(path); !isRegular {
+		return cmp.Or(r.Format, records.FormatOf(path)) == records.NPY
 	}
 	f, err := os.Open(path)
 	if err != nil {
 		return false
 	}
 	defer f.Close()
-	return o.beginsArray(f, path)
+	return r.beginsArray(f, path)
 }
 
-func (o *Reader) isArrayOnStdin() bool {
-	if o.Format != records.Auto || o.Streams.InTerm {
-		return o.Format == records.NPY
+// isArrayOnStdin is isArray for standard input, of which it consumes nothing.
+func (r *Reader) isArrayOnStdin() bool {
+	if r.Format != records.Auto || r.Streams.InTerm {
+		return r.Format == records.NPY
 	}
 	// Look without a wrapper, because other formats need the *os.File for random access.
-	if f, isFile := o.Streams.In.(*os.File); isFile {
+	if f, isFile := r.Streams.In.(*os.File); isFile {
 		if at, err := f.Seek(0, io.SeekCurrent); err == nil {
-			return o.beginsArray(io.NewSectionReader(f, at, math.MaxInt64), records.Stdin)
+			return r.beginsArray(io.NewSectionReader(f, at, math.MaxInt64), records.Stdin)
 		}
 	}
-	buffered := bufio.NewReader(o.Streams.In)
-	o.Streams.In = buffered
-	return o.IsArray(buffered, records.Stdin)
+	// A pipe cannot be read twice, so later reads must use the buffer into which IsArray peeks.
+	buffered := bufio.NewReader(r.Streams.In)
+	r.Streams.In = buffered
+	return r.IsArray(buffered, records.Stdin)
 }
 
-func (o *Reader) beginsArray(file io.Reader, path string) bool {
-	content, _, err := scan.Decompress(file, o.Codecs)
-	return err == nil && o.IsArray(content, path)
+// beginsArray reports whether a file, which can be compressed, begins like a .npy file.
+func (r *Reader) beginsArray(file io.Reader, path string) bool {
+	content, _, err := scan.Decompress(file, r.Codecs)
+	return err == nil && r.IsArray(content, path)
 }
 
-func (o *Reader) joinArrays(limit int64) (all *npy.Array, err error) {
-	for _, path := range o.Paths {
-		next, err := o.readArray(path, limit)
+func (r *Reader) joinArrays(limit int64) (joined *npy.Array, err error) {
+	for _, path := range r.Paths {
+		next, err := r.readArray(path, limit)
 		if err != nil {
 			return nil, arrayError(path, err)
 		}
 		limit -= next.Bytes
-		if all == nil {
-			all = next
+		if joined == nil {
+			joined = next
 			continue
 		}
-		first, second := reflect.ValueOf(all.Value), reflect.ValueOf(next.Value)
-		if first.Type() != second.Type() || len(all.Shape) == 0 || !slices.Equal(all.Shape[1:], next.Shape[1:]) {
-			return nil, usage.Errorf("%s has %v, so its rows cannot follow %v", path, next, all)
+		joinedRows, nextRows := reflect.ValueOf(joined.Value), reflect.ValueOf(next.Value)
+		isScalar := len(joined.Shape) == 0
+		if joinedRows.Type() != nextRows.Type() || isScalar || !slices.Equal(joined.Shape[1:], next.Shape[1:]) {
+			return nil, usage.Errorf("%s has %v, so its rows cannot follow %v", path, next, joined)
 		}
-		all.Value = reflect.AppendSlice(first, second).Interface()
-		all.Shape[0], all.Bytes = all.Shape[0]+next.Shape[0], all.Bytes+next.Bytes
+		joined.Value = reflect.AppendSlice(joinedRows, nextRows).Interface()
+		joined.Shape[0] += next.Shape[0]
+		joined.Bytes += next.Bytes
 	}
-	return all, nil
+	return joined, nil
 }
 
-func (o *Reader) readArray(path string, limit int64) (*npy.Array, error) {
-	in := o.Streams.In
+func (r *Reader) readArray(path string, limit int64) (*npy.Array, error) {
+	in := r.Streams.In
 	if path != records.Stdin {
 		f, err := os.Open(path)
 		if err != nil {
@@ -114,14 +122,14 @@ func (o *Reader) readArray(path string, limit int64) (*npy.Array, error) {
 		defer f.Close()
 		in = f
 	}
-	content, _, err := scan.Decompress(in, o.Codecs)
+	content, _, err := scan.Decompress(in, r.Codecs)
 	if err != nil {
 		return nil, err
 	}
 	return npy.Read(content, limit)
 }
 
-// arrayError is dataError for a .npy file.
+// arrayError adds the name of a .npy file to its error, and gives it the right exit code.
 func arrayError(path string, err error) error {
 	named := &records.FileError{File: path, Err: err}
 	if errors.Is(err, npy.ErrLimit) {
@@ -131,14 +139,14 @@ func arrayError(path string, err error) error {
 }
 
 // PreviewArray prints the first rows of an array, in the JSON of "farm get".
-func (o *Reader) PreviewArray(array *npy.Array) error {
-	o.Streams.Message("%s: %v", strings.Join(o.Paths, ", "), array)
+func (r *Reader) PreviewArray(array *npy.Array) error {
+	r.Streams.Message("%s: %v", strings.Join(r.Paths, ", "), array)
 	rows := reflect.ValueOf(array.Value)
-	if len(array.Shape) == 0 {
+	if isScalar := len(array.Shape) == 0; isScalar {
 		rows = reflect.ValueOf([]any{array.Value})
 	}
 	for i := range min(rows.Len(), PreviewRecords) {
-		if _, err := fmt.Fprintf(o.Streams.JSONOut(), "%s\n", appendJSON(nil, rows.Index(i))); err != nil {
+		if _, err := fmt.Fprintf(r.Streams.JSONOut(), "%s\n", appendJSON(nil, rows.Index(i))); err != nil {
 			return err
 		}
 	}

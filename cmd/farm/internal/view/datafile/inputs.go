@@ -26,8 +26,16 @@ import (
 	"farm/tasks"
 )
 
+// A record is one row, line or JSON value of a file, converted to JSON. Package records parses the
+// formats. A Reader adds what a command needs: patterns, standard input, and notes for the user
+// about how a file was understood. OpenInputs streams the records for a job, Sequence collects them
+// for a variable, and First yields those for --preview.
+
 // PreviewRecords is the number of records that --preview prints.
 const PreviewRecords = 10
+
+// The arguments of Reader.Records.
+const withNotes, withoutNotes = true, false
 
 // dataSources are the readers of the formats that are not text.
 var dataSources = map[records.Format]records.OpenSource{records.XLSX: tablefile.OpenXLSX, records.Parquet: tablefile.OpenParquet}
@@ -44,27 +52,27 @@ type Reader struct {
 	expanded bool // the patterns in Paths have been replaced by files
 	SawTable bool // a file had rows or lines of text, not JSON
 
-	// toldRules has the printed rules. A rule is a remark of the reader that all files of one kind
-	// share, so it is printed only once.
-	toldRules map[string]bool
+	// printedRules has the printed rules. A rule is a remark of the reader that all files of one
+	// kind share, so it is printed only once.
+	printedRules map[string]bool
 }
 
 // CheckInputs expands the patterns and checks that all files can be read. It reports whether all
 // of them can be read twice.
-func (o *Reader) CheckInputs() (regular bool, err error) {
-	if !o.expanded {
-		if o.Paths, err = expand(o.Streams, o.Paths); err != nil {
+func (r *Reader) CheckInputs() (regular bool, err error) {
+	if !r.expanded {
+		if r.Paths, err = expand(r.Streams, r.Paths); err != nil {
 			return false, err
 		}
-		o.expanded = true
+		r.expanded = true
 	}
 	regular = true
-	for _, path := range o.Paths {
-		twice, err := o.checkInput(path)
+	for _, path := range r.Paths {
+		isRegular, err := r.checkInput(path)
 		if err != nil {
 			return false, err
 		}
-		regular = regular && twice
+		regular = regular && isRegular
 	}
 	return regular, nil
 }
@@ -77,16 +85,16 @@ type Inputs struct {
 
 // OpenInputs prepares the reading of data files. If all of them can be read twice, it first
 // reads them to the end, to find errors before anything is submitted.
-func (o *Reader) OpenInputs(ctx context.Context) (in Inputs, err error) {
-	regular, err := o.CheckInputs()
+func (r *Reader) OpenInputs(ctx context.Context) (in Inputs, err error) {
+	regular, err := r.CheckInputs()
 	if err != nil {
 		return in, err
 	}
 	if !regular {
-		return Inputs{Lines: untilDone(ctx, o.Records(true))}, nil
+		return Inputs{Lines: untilDone(ctx, r.Records(withNotes))}, nil
 	}
 	var kept keptRecords
-	for record, err := range o.Records(true) {
+	for record, err := range r.Records(withNotes) {
 		if err == nil {
 			err = context.Cause(ctx)
 		}
@@ -98,13 +106,13 @@ func (o *Reader) OpenInputs(ctx context.Context) (in Inputs, err error) {
 	}
 	in.Lines = kept.all
 	if kept.tooMany { // they do not fit into memory, so read the files again
-		in.Lines = o.Records(false)
+		in.Lines = r.Records(withoutNotes)
 	}
 	return in, nil
 }
 
 // checkInput checks that a path can be read, and reports whether it can be read twice.
-func (o *Reader) checkInput(path string) (regular bool, err error) {
+func (r *Reader) checkInput(path string) (regular bool, err error) {
 	if path == records.Stdin {
 		return false, nil
 	}
@@ -114,18 +122,18 @@ func (o *Reader) checkInput(path string) (regular bool, err error) {
 		return false, usage.MissingFile(err)
 	case st.IsDir():
 		return false, usage.Errorf("%s is a folder; '%s' selects the files in it", path, filepath.Join(glob.Escape(path), "**"))
-	case st.Mode().IsRegular() && o.Streams.WritesTo(st):
+	case st.Mode().IsRegular() && r.Streams.WritesTo(st):
 		return false, usage.Errorf("%s is both the input and standard output: use --out %s instead", path, path)
 	}
 	return st.Mode().IsRegular(), nil
 }
 
-// Records yields the records of all files. With tell it also prints the notes of the
+// Records yields the records of all files. With printNotes, it also prints the notes of the
 // reader, for example about a skipped title.
-func (o *Reader) Records(tell bool) iter.Seq2[json.RawMessage, error] {
+func (r *Reader) Records(printNotes bool) iter.Seq2[json.RawMessage, error] {
 	return func(yield func(json.RawMessage, error) bool) {
-		for _, path := range o.Paths {
-			if !o.fileRecords(path, tell, yield) {
+		for _, path := range r.Paths {
+			if !r.fileRecords(path, printNotes, yield) {
 				return
 			}
 		}
@@ -133,10 +141,10 @@ func (o *Reader) Records(tell bool) iter.Seq2[json.RawMessage, error] {
 }
 
 // fileRecords yields the records of one file, and reports whether the caller wants more.
-func (o *Reader) fileRecords(path string, tell bool, yield func(json.RawMessage, error) bool) bool {
-	in := o.Streams.In
-	if path == records.Stdin && o.Streams.InTerm {
-		o.Streams.Message("reading data from the terminal; Ctrl-D ends it")
+func (r *Reader) fileRecords(path string, printNotes bool, yield func(json.RawMessage, error) bool) bool {
+	in := r.Streams.In
+	if path == records.Stdin && r.Streams.InTerm {
+		r.Streams.Message("reading data from the terminal; Ctrl-D ends it")
 	}
 	if path != records.Stdin {
 		f, err := os.Open(path)
@@ -147,40 +155,36 @@ func (o *Reader) fileRecords(path string, tell bool, yield func(json.RawMessage,
 		defer f.Close()
 		in = f
 	}
-	r, err := records.NewReader(in, path, o.ReaderOptions)
+	file, err := records.NewReader(in, path, r.ReaderOptions)
 	if err != nil {
 		yield(nil, dataError(err))
 		return false
 	}
-	defer r.Close()
-	if !r.IsJSON() {
-		o.SawTable = true
+	defer file.Close()
+	if !file.IsJSON() {
+		r.SawTable = true
 	}
-	name := path
-	if o.isArgument {
-		name = "the argument"
-	} else if path == records.Stdin {
-		name = "standard input"
+	name := r.displayName(path)
+	if r.Preview {
+		r.Streams.Message("%s: %s", name, file.Layout())
 	}
-	if o.Preview {
-		o.Streams.Message("%s: %s", name, r.Layout())
-	}
-	told, rules, read := 0, 0, 0
-	tellNotes := func() {
-		for ; tell && rules < len(r.Rules()); rules++ {
-			o.tellRule(name, r.Rules()[rules])
+	// Reading any record can add rules and notes.
+	var notesPrinted, rulesPrinted int
+	printNewNotes := func() {
+		for ; printNotes && rulesPrinted < len(file.Rules()); rulesPrinted++ {
+			r.printRuleOnce(name, file.Rules()[rulesPrinted])
 		}
-		for ; tell && told < len(r.Notes()); told++ {
-			o.Streams.Message("%s: %s", name, r.Notes()[told])
+		for ; printNotes && notesPrinted < len(file.Notes()); notesPrinted++ {
+			r.Streams.Message("%s: %s", name, file.Notes()[notesPrinted])
 		}
 	}
-	tellNotes()
-	for {
-		rec, err := r.Next()
-		tellNotes()
+	printNewNotes()
+	for count := 0; ; count++ {
+		rec, err := file.Next()
+		printNewNotes()
 		if errors.Is(err, io.EOF) {
-			if tell && read == 0 && path != records.Stdin {
-				o.Streams.Message("%s has no records", path)
+			if printNotes && count == 0 && path != records.Stdin {
+				r.Streams.Message("%s has no records", path)
 			}
 			return true
 		}
@@ -188,29 +192,39 @@ func (o *Reader) fileRecords(path string, tell bool, yield func(json.RawMessage,
 			yield(nil, dataError(err))
 			return false
 		}
-		read++
 		if !yield(rec.JSON, nil) {
 			return false
 		}
 	}
 }
 
-// tellRule prints a rule for the first file that has it.
-func (o *Reader) tellRule(file, rule string) {
-	if o.toldRules == nil {
-		o.toldRules = map[string]bool{}
+// displayName returns the name of an input in messages.
+func (r *Reader) displayName(path string) string {
+	switch {
+	case r.isArgument:
+		return "the argument"
+	case path == records.Stdin:
+		return "standard input"
 	}
-	if !o.toldRules[rule] {
-		o.toldRules[rule] = true
-		o.Streams.Message("%s: %s", file, rule)
+	return path
+}
+
+// printRuleOnce prints a rule for the first file that has it.
+func (r *Reader) printRuleOnce(file, rule string) {
+	if r.printedRules == nil {
+		r.printedRules = map[string]bool{}
+	}
+	if !r.printedRules[rule] {
+		r.printedRules[rule] = true
+		r.Streams.Message("%s: %s", file, rule)
 	}
 }
 
 // Locate returns the file and line of the record at a position, counted from 0 over all files. It
 // reads the files again, and returns "" if that is not possible.
-func (o *Reader) Locate(position int64) string {
-	for _, path := range o.Paths {
-		line, skipped, err := o.lineOf(path, position)
+func (r *Reader) Locate(position int64) string {
+	for _, path := range r.Paths {
+		line, skipped, err := r.lineOf(path, position)
 		if err == nil {
 			return fmt.Sprintf("line %d of %s", line, path)
 		}
@@ -224,7 +238,7 @@ func (o *Reader) Locate(position int64) string {
 
 // lineOf returns the line of the record at a position in one file. If the file has too few
 // records, it returns their number and io.EOF.
-func (o *Reader) lineOf(path string, position int64) (line int, skipped int64, err error) {
+func (r *Reader) lineOf(path string, position int64) (line int, skipped int64, err error) {
 	if st, err := os.Stat(path); path == records.Stdin || err != nil || !st.Mode().IsRegular() {
 		return 0, 0, errors.ErrUnsupported
 	}
@@ -233,13 +247,13 @@ func (o *Reader) lineOf(path string, position int64) (line int, skipped int64, e
 		return 0, 0, err
 	}
 	defer f.Close()
-	r, err := records.NewReader(f, path, o.ReaderOptions)
+	file, err := records.NewReader(f, path, r.ReaderOptions)
 	if err != nil {
 		return 0, 0, err
 	}
-	defer r.Close()
+	defer file.Close()
 	for ; ; skipped++ {
-		if rec, err := r.Next(); err != nil || skipped == position {
+		if rec, err := file.Next(); err != nil || skipped == position {
 			return rec.Line, skipped, err
 		}
 	}
@@ -266,14 +280,14 @@ func untilDone(ctx context.Context, seq iter.Seq2[json.RawMessage, error]) iter.
 			err    error
 		}
 		items := make(chan item)
-		over := make(chan struct{})
-		defer close(over)
+		stopped := make(chan struct{})
+		defer close(stopped)
 		go func() {
 			defer close(items)
 			for record, err := range seq {
 				select {
 				case items <- item{record, err}:
-				case <-over:
+				case <-stopped:
 					return
 				}
 			}
@@ -293,31 +307,32 @@ func untilDone(ctx context.Context, seq iter.Seq2[json.RawMessage, error]) iter.
 }
 
 // IsJSON reports whether all files are JSON, by a flag or by their names.
-func (o *Reader) IsJSON() bool {
-	return !o.DescribesTable() && !slices.ContainsFunc(o.Paths, func(path string) bool {
-		format := cmp.Or(o.Format, records.FormatOf(path))
+func (r *Reader) IsJSON() bool {
+	return !r.DescribesTable() && !slices.ContainsFunc(r.Paths, func(path string) bool {
+		format := cmp.Or(r.Format, records.FormatOf(path))
 		return format != records.JSON && format != records.Lines
 	})
 }
 
 // HoldsList reports whether the format of the files makes their content a list, even if it
 // has only one record.
-func (o *Reader) HoldsList() bool {
-	format := o.Format
+func (r *Reader) HoldsList() bool {
+	format := r.Format
 	if format == records.Auto {
-		format = records.FormatOf(o.Paths[0])
+		format = records.FormatOf(r.Paths[0])
 	}
-	return len(o.Paths) > 1 || format != records.Auto && format != records.JSON
+	isListFormat := format != records.Auto && format != records.JSON
+	return len(r.Paths) > 1 || isListFormat
 }
 
 // Sequence returns all records of data files. It returns an error if they have more than
 // limit bytes together.
-func (o *Reader) Sequence(ctx context.Context, limit int) ([]json.RawMessage, error) {
-	regular, err := o.CheckInputs()
+func (r *Reader) Sequence(ctx context.Context, limit int) ([]json.RawMessage, error) {
+	regular, err := r.CheckInputs()
 	if err != nil {
 		return nil, err
 	}
-	all := o.Records(true)
+	all := r.Records(withNotes)
 	if !regular {
 		all = untilDone(ctx, all)
 	}
@@ -342,31 +357,33 @@ func CheckJSON(text string) error {
 	if json.Valid([]byte(text)) {
 		return nil
 	}
-	if !strings.ContainsAny(text[:min(1, len(text))], `{["`) {
+	firstByte := text[:min(1, len(text))]
+	if !strings.ContainsAny(firstByte, `{["`) {
 		return usage.Errorf("%s is not JSON (text needs double quotes: '\"text\"')", console.QuoteStart(text))
 	}
-	if json.Valid(scan.WithoutPythonWords([]byte(text))) {
+	if json.Valid(scan.WithoutPythonWords([]byte(text))) { // such as a bare NaN
 		return usage.Errorf(`%s is not JSON: write "NaN", "+Inf" or "-Inf" in double quotes`, console.QuoteStart(text))
 	}
-	o := records.ReaderOptions{Format: records.Lines, Codecs: codecs.All{}, MaxRecord: 2 * len(text), Partial: true}
-	r, err := records.NewReader(strings.NewReader(text), records.Stdin, o)
+	// The reader of JSON Lines describes mistakes better than package json.
+	options := records.ReaderOptions{Format: records.Lines, Codecs: codecs.All{}, MaxRecord: 2 * len(text), Partial: true}
+	r, err := records.NewReader(strings.NewReader(text), records.Stdin, options)
 	for err == nil {
 		_, err = r.Next()
 	}
-	if wrong, ok := errors.AsType[*records.FileError](err); ok {
-		return usage.Errorf("the value %v", wrong.Err)
+	if fileErr, ok := errors.AsType[*records.FileError](err); ok {
+		return usage.Errorf("the value %v", fileErr.Err)
 	}
 	return usage.Errorf("%s has more than one JSON value", console.QuoteStart(text))
 }
 
 // First yields the first records of the files, which --preview shows.
-func (o *Reader) First(ctx context.Context) iter.Seq2[json.RawMessage, error] {
+func (r *Reader) First(ctx context.Context) iter.Seq2[json.RawMessage, error] {
 	return func(yield func(json.RawMessage, error) bool) {
-		if _, err := o.CheckInputs(); err != nil {
+		if _, err := r.CheckInputs(); err != nil {
 			yield(nil, err)
 			return
 		}
-		Head(untilDone(ctx, o.Records(true)))(yield)
+		Head(untilDone(ctx, r.Records(withNotes)))(yield)
 	}
 }
 
@@ -384,7 +401,7 @@ func Head(all iter.Seq2[json.RawMessage, error]) iter.Seq2[json.RawMessage, erro
 }
 
 // RunPreview prints the first records of the files.
-func (o *Reader) RunPreview(ctx context.Context) error { return Print(o.Streams, o.First(ctx)) }
+func (r *Reader) RunPreview(ctx context.Context) error { return Print(r.Streams, r.First(ctx)) }
 
 // Print prints each record on a line.
 func Print(streams *console.Streams, all iter.Seq2[json.RawMessage, error]) error {

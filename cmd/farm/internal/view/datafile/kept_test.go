@@ -9,7 +9,7 @@ import (
 func TestKeptRecords(t *testing.T) {
 	var k keptRecords
 	var got, want [][]byte
-	for i, size := range []int{1, 200, keptBlock - 100, 3, 2 * keptBlock, 1} {
+	for i, size := range []int{1, 200, keptBlockBytes - 100, 3, 2 * keptBlockBytes, 1} {
 		want = append(want, bytes.Repeat([]byte{byte(i)}, size))
 		k.add(want[i])
 	}

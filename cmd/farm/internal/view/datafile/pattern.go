@@ -15,39 +15,55 @@ import (
 	"farm/internal/tables/records"
 )
 
+// This file expands the patterns with which users select files, such as "data/**/*.csv". expand
+// serves the data files that a Reader parses. Select and SelectInPlace serve --files, where each
+// selected file or folder is an input of a job.
+
 // expand replaces each pattern by the files that it selects. A file with the exact name of a
 // pattern stands for itself.
-func expand(streams *console.Streams, patterns []string) (out []string, err error) {
+func expand(streams *console.Streams, patterns []string) (paths []string, err error) {
 	for _, pattern := range patterns {
 		if !isPattern(pattern) {
-			tellOfOtherMatches(streams, pattern)
-			out = append(out, pattern)
+			warnOfOtherMatches(streams, pattern)
+			paths = append(paths, pattern)
 			continue
 		}
-		found, err := matches(streams, pattern)
+		files, err := matchingFiles(streams, pattern)
 		if err != nil {
 			return nil, err
 		}
-		before, folder := len(out), ""
-		for _, name := range found {
-			if st, err := os.Stat(name); err == nil && st.IsDir() {
-				folder = cmp.Or(folder, name)
-			} else if isLockFile(name) && !strings.Contains(pattern, "~") {
-				streams.Message("%s: farm skips %s, with which Office marks an open file", pattern, name)
-			} else if name == records.Stdin {
-				out = append(out, "./"+name) // a file named "-" is not standard input
-			} else {
-				out = append(out, name)
-			}
-		}
-		if len(out) == before {
-			return nil, noMatch(pattern, folder)
-		}
-		if folder != "" && !strings.Contains(pattern, "**") {
-			streams.Message("%s: farm skips folders such as %s; ** in a pattern selects the files in them", pattern, folder)
+		paths = append(paths, files...)
+	}
+	return paths, nil
+}
+
+// matchingFiles returns the files that a pattern selects, without folders and the lock files of
+// Office. It fails if there are none.
+func matchingFiles(streams *console.Streams, pattern string) (files []string, err error) {
+	found, err := matches(streams, pattern)
+	if err != nil {
+		return nil, err
+	}
+	firstFolder := ""
+	for _, name := range found {
+		switch st, err := os.Stat(name); {
+		case err == nil && st.IsDir():
+			firstFolder = cmp.Or(firstFolder, name)
+		case isLockFile(name) && !strings.Contains(pattern, "~"): // with "~", the user asks for them
+			streams.Message("%s: farm skips %s, with which Office marks an open file", pattern, name)
+		case name == records.Stdin:
+			files = append(files, "./"+name) // a file named "-" is not standard input
+		default:
+			files = append(files, name)
 		}
 	}
-	return out, nil
+	if len(files) == 0 {
+		return nil, noMatch(pattern, firstFolder)
+	}
+	if firstFolder != "" && !strings.Contains(pattern, "**") {
+		streams.Message("%s: farm skips folders such as %s; ** in a pattern selects the files in them", pattern, firstFolder)
+	}
+	return files, nil
 }
 
 // noMatch returns the error for a pattern without files. folder is one that matches it, or "".
@@ -59,7 +75,8 @@ func noMatch(pattern, folder string) error {
 }
 
 // expandInputs is expand for --files, where a pattern that ends with a slash selects folders. Their
-// paths lose that slash, because {/} would be empty otherwise.
+// paths lose that slash, because the placeholder {/} of a command, which is the last element of the
+// path, would be empty otherwise.
 func expandInputs(streams *console.Streams, patterns []string) (paths []string, err error) {
 	for _, pattern := range patterns {
 		var found []string
@@ -117,13 +134,14 @@ func matches(streams *console.Streams, pattern string) ([]string, error) {
 	return found, nil
 }
 
-// tellOfOtherMatches warns if the name of a file would select further files as a pattern.
-func tellOfOtherMatches(streams *console.Streams, name string) {
+// warnOfOtherMatches warns if the name of a file would select further files as a pattern.
+func warnOfOtherMatches(streams *console.Streams, name string) {
 	if !glob.IsPattern(name) {
 		return
 	}
 	found, _ := glob.Expand(name, func(error) {}) // an invalid pattern is only a name
-	if i := slices.IndexFunc(found, func(path string) bool { return filepath.Clean(path) != filepath.Clean(name) }); i >= 0 {
+	isOther := func(path string) bool { return filepath.Clean(path) != filepath.Clean(name) }
+	if i := slices.IndexFunc(found, isOther); i >= 0 {
 		streams.Message("warning: a file has the name %s, so farm takes only that one, and not others such as %s; remove it if you mean the pattern", name, found[i])
 	}
 }
@@ -132,7 +150,8 @@ func tellOfOtherMatches(streams *console.Streams, name string) {
 // keep beside an open document.
 func isLockFile(path string) bool {
 	ext := strings.ToLower(filepath.Ext(path))
-	return strings.HasPrefix(filepath.Base(path), "~$") && slices.ContainsFunc([]string{".xl", ".doc", ".ppt"}, func(s string) bool { return strings.HasPrefix(ext, s) })
+	isOffice := strings.HasPrefix(ext, ".xl") || strings.HasPrefix(ext, ".doc") || strings.HasPrefix(ext, ".ppt")
+	return isOffice && strings.HasPrefix(filepath.Base(path), "~$")
 }
 
 // isPattern reports whether a text is a pattern, and not the name of an existing file.
@@ -146,11 +165,11 @@ func isPattern(text string) bool {
 // begins with .., base is the deepest folder that contains the fixed beginnings of all patterns.
 // For "/data/a/*.csv" and "/data/b/*.csv" it is /data.
 func Select(streams *console.Streams, patterns []string) (base string, names []string, err error) {
-	absolute := func(path string) string { return path }
+	absolute := func(path string) string { return path } // paths stay relative if base is ""
 	if slices.ContainsFunc(patterns, func(p string) bool { return !filepath.IsLocal(p) }) {
-		here, err := os.Getwd()
+		workDir, err := os.Getwd()
 		if err == nil {
-			here, err = filepath.EvalSymlinks(here) // .. is the real parent
+			workDir, err = filepath.EvalSymlinks(workDir) // .. is the real parent
 		}
 		if err != nil {
 			return "", nil, err
@@ -159,7 +178,7 @@ func Select(streams *console.Streams, patterns []string) (base string, names []s
 			if filepath.IsAbs(path) {
 				return filepath.Clean(path)
 			}
-			return filepath.Join(here, path)
+			return filepath.Join(workDir, path)
 		}
 		for _, p := range patterns {
 			base = commonFolder(base, absolute(fixedFolder(p)))
@@ -176,7 +195,8 @@ func Select(streams *console.Streams, patterns []string) (base string, names []s
 			return "", nil, usage.Errorf("%s is outside the folder at which its pattern begins; give it a pattern of its own", path)
 		}
 		if !seen[name] {
-			seen[name], names = true, append(names, name)
+			seen[name] = true
+			names = append(names, name)
 		}
 	}
 	return base, names, nil
@@ -193,7 +213,8 @@ func SelectInPlace(streams *console.Streams, patterns []string) ([]string, error
 	seen := map[string]bool{}
 	for _, path := range paths {
 		if clean := filepath.Clean(path); !seen[clean] {
-			seen[clean], names = true, append(names, path)
+			seen[clean] = true
+			names = append(names, path)
 		}
 	}
 	return names, nil

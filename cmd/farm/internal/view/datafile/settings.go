@@ -30,57 +30,57 @@ type Settings struct {
 	Strict       bool
 }
 
-// Configure checks the settings and applies them. Its errors begin with the name of the command or
-// magic.
-func (o *Reader) Configure(verb string, settings Settings) error {
-	o.Format, o.Encoding, o.NoQuotes = records.Format(settings.Format), settings.Encoding, settings.NoQuotes
-	o.Sheet, o.KeepSpaces, o.Sources = settings.Sheet, settings.KeepSpaces, dataSources
-	o.Codecs = codecs.All{}
-	o.Missing, o.Preview, o.Strict = settings.Missing, settings.Preview, settings.Strict
-	if o.Format != records.Auto && !strings.Contains(" "+strings.Join(records.Formats(), " ")+" ", " "+string(o.Format)+" ") {
-		return usage.Errorf("%s: --format %q is not one of %s", verb, o.Format, strings.Join(records.Formats(), ", "))
+// Configure checks the settings and applies them. Its errors begin with verb, which is the name of
+// the command, or of the magic in a notebook.
+func (r *Reader) Configure(verb string, settings Settings) error {
+	r.Sources, r.Codecs = dataSources, codecs.All{}
+	r.Format = records.Format(settings.Format)
+	r.Encoding, r.Sheet, r.Missing = settings.Encoding, settings.Sheet, settings.Missing
+	r.NoQuotes, r.KeepSpaces = settings.NoQuotes, settings.KeepSpaces
+	r.Preview, r.Strict = settings.Preview, settings.Strict
+	knownFormats := " " + strings.Join(records.Formats(), " ") + " "
+	if r.Format != records.Auto && !strings.Contains(knownFormats, " "+string(r.Format)+" ") {
+		return usage.Errorf("%s: --format %q is not one of %s", verb, r.Format, strings.Join(records.Formats(), ", "))
 	}
-	if err := codecs.CheckEncoding(o.Encoding); err != nil {
+	if err := codecs.CheckEncoding(r.Encoding); err != nil {
 		return usage.Errorf("%s: %v", verb, err)
 	}
-	if s := settings.Separator; s != "" {
-		if s == "tab" || s == `\t` {
-			s = "\t"
+	if text := settings.Separator; text != "" {
+		if text == "tab" || text == `\t` {
+			text = "\t"
 		}
-		r, n := utf8.DecodeRuneInString(s)
-		if n != len(s) || strings.ContainsRune("\"\r\n\x00\uFFFD", r) {
-			return usage.Errorf("%s: --separator %q is neither a single character nor tab", verb, s)
+		const forbidden = "\"\r\n\x00\uFFFD" // the last one stands for invalid UTF-8
+		separator, size := utf8.DecodeRuneInString(text)
+		if size != len(text) || strings.ContainsRune(forbidden, separator) {
+			return usage.Errorf("%s: --separator %q is neither a single character nor tab", verb, text)
 		}
-		o.Separator = r
+		r.Separator = separator
 	}
-	switch s := settings.Decimal; s {
-	case "":
-	case ".", ",":
-		o.Decimal = rune(s[0])
-	default:
-		return usage.Errorf("%s: --decimal %q is neither . nor ,", verb, s)
+	if text := settings.Decimal; text != "" {
+		if text != "." && text != "," {
+			return usage.Errorf("%s: --decimal %q is neither . nor ,", verb, text)
+		}
+		r.Decimal = rune(text[0])
 	}
 	var err error
-	if o.Dates, err = records.ParseDateOrder(settings.Dates); err != nil {
+	if r.Dates, err = records.ParseDateOrder(settings.Dates); err != nil {
 		return usage.Errorf("%s: %v", verb, err)
 	}
-	o.Zero = settings.Zero
-	if o.Rows, err = records.ParseRowRules(settings.Rows); err != nil {
+	r.Zero = settings.Zero
+	if r.Rows, err = records.ParseRowRules(settings.Rows); err != nil {
 		return usage.Errorf("%s: %v", verb, err)
 	}
-	if o.DurationUnit, err = records.ParseDurationUnit(settings.DurationUnit); err != nil {
+	if r.DurationUnit, err = records.ParseDurationUnit(settings.DurationUnit); err != nil {
 		return usage.Errorf("%s: %v", verb, err)
 	}
-	switch s := settings.Header; s {
-	case "":
-	case "none":
-		o.Header = records.NoHeader
-	default:
-		n, err := strconv.Atoi(s)
-		if err != nil || n < 1 {
-			return usage.Errorf("%s: --header %q is neither the number of a line nor none", verb, s)
+	if text := settings.Header; text == "none" {
+		r.Header = records.NoHeader
+	} else if text != "" {
+		line, err := strconv.Atoi(text)
+		if err != nil || line < 1 {
+			return usage.Errorf("%s: --header %q is neither the number of a line nor none", verb, text)
 		}
-		o.Header = n
+		r.Header = line
 	}
 	return nil
 }

@@ -15,7 +15,9 @@ import (
 	"farm/tasks"
 )
 
-// Value is the value for a variable, and the reader of its files.
+// Value reads the value for a variable from data files, as "farm set" does. The files can hold one
+// JSON value, records that become a list, or a table that becomes a map. Call ReadAs with the type
+// of the variable, and then ReadFiles, which decides between these.
 type Value struct {
 	Reader
 	JSON     json.RawMessage // nil until the value is read
@@ -34,8 +36,10 @@ type Value struct {
 // NewValue returns a value that comes from the files at paths.
 func NewValue(streams *console.Streams, paths []string) *Value {
 	v := &Value{Reader: Reader{Streams: streams, Paths: paths}, MaxBytes: tasks.MaxSetBytes}
-	// A JSON array stays one record. The records become Go values, and can fill unexported fields.
-	v.MaxRecord, v.Arrays, v.GoValues, v.SetsPrivate = tasks.MaxSetBytes, records.ArraysWhole, true, true
+	v.MaxRecord = tasks.MaxSetBytes
+	v.Arrays = records.ArraysWhole // a JSON array stays one record
+	// The records become Go values, and can fill unexported fields.
+	v.GoValues, v.SetsPrivate = true, true
 	return v
 }
 
@@ -43,17 +47,22 @@ func NewValue(streams *console.Streams, paths []string) *Value {
 // encodings do not apply to it.
 func (v *Value) UseArgument(text string) {
 	v.Streams.In = strings.NewReader(text)
-	v.Paths, v.Format, v.Encoding = []string{records.Stdin}, records.Lines, ""
-	v.isArgument, v.Partial = true, true // Partial: null and missing keys leave zeros
+	v.Paths = []string{records.Stdin}
+	v.Format, v.Encoding = records.Lines, ""
+	v.isArgument = true
+	v.Partial = true // null and missing keys leave zeros
 }
 
 // ReadAs prepares the reading of the files for a variable of a type, which may be nil.
 func (v *Value) ReadAs(variable *records.Type) {
+	// Type is the type of a record that becomes an element, and nil unless the variable is a list.
+	// JSONType is the type of a JSON value that fills the whole variable.
+	v.Type = ElementType(variable)
 	if v.isArgument {
-		v.JSONType, v.Type = variable, ElementType(variable)
+		v.JSONType = variable
 		return
 	}
-	v.isList, v.Type = v.HoldsList(), ElementType(variable)
+	v.isList = v.HoldsList()
 	if variable != nil && variable.Kind == records.Map {
 		v.mapType = variable
 	}
@@ -62,9 +71,11 @@ func (v *Value) ReadAs(variable *records.Type) {
 		return
 	}
 	v.JSONType = variable
-	v.isJSON = records.FormatOf(v.Paths[0]) == records.JSON && (variable == nil || v.Type != nil)
-	// Without a sign that the user means a list, a text that is not JSON is a mistake.
+	canBeList := variable == nil || v.Type != nil
+	v.isJSON = canBeList && records.FormatOf(v.Paths[0]) == records.JSON
 	v.isText = records.IsTextName(v.Paths[0])
+	// Without a sign that the user means a list, a text that is not JSON is a mistake. So demand
+	// JSON instead of detecting the format.
 	if v.Format == records.Auto && v.Type == nil && !v.isText && !v.DescribesTable() {
 		v.Format = records.Lines
 	}
@@ -77,7 +88,7 @@ func (v *Value) ReadFiles(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		hasPairs := len(rows) > 0 && rows[0][0] == '[' // a map also takes a list of [key, value]
+		hasPairs := len(rows) > 0 && isJSONArray(rows[0]) // a map also takes a list of [key, value]
 		if !hasPairs {
 			return v.readMap(ctx, rows)
 		}
@@ -89,8 +100,9 @@ func (v *Value) ReadFiles(ctx context.Context) error {
 	// The file can hold one JSON value or a sequence of them, such as a number on each line.
 	// Several values become a list. A single value is the whole value, unless the variable is a
 	// list and the value is no array: then it is the only element.
-	isElement := len(list) == 1 && v.Type != nil && list[0][0] != '[' && string(list[0]) != "null"
-	textIsList := len(list) != 1 || isElement
+	wantsList := v.Type != nil
+	isElement := len(list) == 1 && wantsList && !isJSONArray(list[0]) && string(list[0]) != "null"
+	textIsList := len(list) != 1 || isElement // an empty text file is an empty list
 	jsonIsList := len(list) > 1 || isElement
 	switch {
 	case v.isList, v.SawTable, v.isText && textIsList, v.isJSON && jsonIsList:
@@ -102,6 +114,8 @@ func (v *Value) ReadFiles(ctx context.Context) error {
 	}
 	return nil
 }
+
+func isJSONArray(record json.RawMessage) bool { return record[0] == '[' }
 
 // isOneTable reports whether the value comes from one table that can be read twice.
 func (v *Value) isOneTable() bool {
@@ -117,7 +131,8 @@ func (v *Value) isOneTable() bool {
 // reading.
 func (v *Value) untypedRows(ctx context.Context) ([]json.RawMessage, error) {
 	quiet := v.Reader
-	quiet.Streams, quiet.toldRules = &console.Streams{Out: io.Discard, Err: io.Discard}, nil
+	quiet.Streams = &console.Streams{Out: io.Discard, Err: io.Discard}
+	quiet.printedRules = nil
 	return quiet.Sequence(ctx, v.MaxBytes)
 }
 
@@ -130,6 +145,7 @@ func (v *Value) readMap(ctx context.Context, rows []json.RawMessage) error {
 	if layout.Note != "" {
 		v.Streams.Message("%s: %s", v.Paths[0], layout.Note)
 	}
+	// Read the table again, now with the type of its rows.
 	v.Type = layout.Row
 	if rows, err = v.Sequence(ctx, v.MaxBytes); err != nil {
 		return err

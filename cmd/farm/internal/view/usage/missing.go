@@ -20,7 +20,8 @@ func MissingFile(err error) error {
 	best, maxDistance := "", 1+len(name)/4           // more differences make a different name
 	for _, e := range list {
 		if d := EditDistance(strings.ToLower(name), strings.ToLower(e.Name())); !e.IsDir() && d <= maxDistance {
-			best, maxDistance = e.Name(), d-1
+			best = e.Name()
+			maxDistance = d - 1 // only a closer name can replace this one
 		}
 	}
 	if best != "" {
@@ -32,22 +33,24 @@ func MissingFile(err error) error {
 // EditDistance returns the Levenshtein distance of two texts: the number of letters that must be
 // added, removed or replaced to turn one into the other.
 func EditDistance(a, b string) int {
-	x, y := []rune(a), []rune(b)
-	row := make([]int, len(y)+1)
+	from, to := []rune(a), []rune(b)
+	// After step i, row[j] is the distance between from[:i+1] and to[:j].
+	row := make([]int, len(to)+1)
 	for j := range row {
 		row[j] = j
 	}
-	for i := range x {
-		before := row[0]
+	for i := range from {
+		diagonal := row[0] // row[j] of the previous step
 		row[0] = i + 1
-		for j := range y {
-			replaced := before
-			if x[i] != y[j] {
+		for j := range to {
+			replaced := diagonal
+			if from[i] != to[j] {
 				replaced++
 			}
-			before = row[j+1]
-			row[j+1] = min(replaced, row[j]+1, before+1)
+			added, removed := row[j]+1, row[j+1]+1
+			diagonal = row[j+1]
+			row[j+1] = min(replaced, added, removed)
 		}
 	}
-	return row[len(y)]
+	return row[len(to)]
 }
