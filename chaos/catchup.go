@@ -19,12 +19,15 @@ import (
 	"farm/tasks"
 )
 
+// This file has the fault of the scenario "catch-up", and the rewriter, whose large writes make a
+// node need a snapshot.
+
 const (
-	rewrittenBytes = 8 << 20     // size of the variables that outrunNode rewrites
-	rewrittenSpace = "rewritten" // their namespace
-	pieceBytes     = 64 << 10    // size of each variable, small enough for the Raft log
-	shrunkState    = 64 << 20    // greatest size of a state file after that namespace is removed
-	folderLimit    = 1 << 30     // bytes that the folder of a node must not reach meanwhile
+	rewrittenBytes     = 8 << 20     // total size of the variables that a rewriter rewrites
+	rewrittenNamespace = "rewritten" // their namespace
+	smallVariableBytes = 64 << 10    // size of each variable, small enough for the Raft log
+	shrunkStateBytes   = 64 << 20    // greatest size of a state file after that namespace is removed
+	folderLimit        = 1 << 30     // bytes that the folder of a node must not reach meanwhile
 	// missedWrites is the number of rewrites for which the node is down. Together they write 384
 	// MiB. A leader keeps at most 256 MiB of its Raft log for a follower, so the node needs a
 	// snapshot.
@@ -47,64 +50,66 @@ type rewriter struct {
 
 // outrunNode lets a node fall behind large writes that never pause. The node must catch up, and the
 // disk use of all nodes must stay bounded.
-func outrunNode(ctx context.Context, x *run, r *rand.Rand) (string, error) {
-	n, err := x.cluster.follower(ctx, r.IntN)
+func outrunNode(ctx context.Context, h *harness, r *rand.Rand) (string, error) {
+	n, err := h.cluster.follower(ctx, r.IntN)
 	if err != nil {
 		return "", err
 	}
-	w, stop := x.startRewriter(ctx)
+	rewrites, stop := h.startRewriter(ctx)
 	defer stop()
-	if err := errors.Join(x.kill(n), w.await(ctx, x, missedWrites)); err != nil {
+	if err := errors.Join(h.kill(n), rewrites.await(ctx, h, missedWrites)); err != nil {
 		return "", err
 	}
-	from, term := x.cluster.logSize(n), x.highestTerm(ctx)
-	if err := x.cluster.spawn(n); err != nil {
+	logOffset, term := h.cluster.logSize(n), h.highestTerm(ctx)
+	if err := h.cluster.spawn(n); err != nil {
 		return "", err
 	}
-	if err := x.waitUntil(ctx, n.id+" receives a snapshot", func() bool { return x.snapshotsOf(n, from) > 0 }); err != nil {
+	if err := h.waitUntil(ctx, n.id+" receives a snapshot", func() bool { return h.snapshotsOf(n, logOffset) > 0 }); err != nil {
 		return "", err
 	}
-	if err := errors.Join(n.proc.signal(syscall.SIGSTOP), w.await(ctx, x, pausedWrites), n.proc.signal(syscall.SIGCONT)); err != nil {
+	// The node stands still in the middle of the snapshot, while the writes go on.
+	if err := errors.Join(n.proc.signal(syscall.SIGSTOP), rewrites.await(ctx, h, pausedWrites), n.proc.signal(syscall.SIGCONT)); err != nil {
 		return "", err
 	}
-	if err := x.awaitCaughtUp(ctx, n); err != nil {
-		return "", fmt.Errorf("after %d snapshots: %w", x.snapshotsOf(n, from), err)
+	if err := h.awaitCaughtUp(ctx, n); err != nil {
+		return "", fmt.Errorf("after %d snapshots: %w", h.snapshotsOf(n, logOffset), err)
 	}
-	snapshots, largest := x.snapshotsOf(n, from), w.largest.Load()
-	if terms := max(x.highestTerm(ctx), term) - term + 1; uint64(snapshots) > terms*snapshotsPerTerm {
-		x.violate(promiseLive, "%s needed %d snapshots to catch up", n.id, snapshots)
+	snapshots, largest := h.snapshotsOf(n, logOffset), rewrites.largest.Load()
+	terms := max(h.highestTerm(ctx), term) - term + 1 // since the restart of n
+	if uint64(snapshots) > terms*snapshotsPerTerm {
+		h.violate(promiseLive, "%s needed %d snapshots to catch up", n.id, snapshots)
 	}
 	if largest >= folderLimit {
-		x.violate(promiseBounded, "the folder of a node had %d MiB, although only %d MiB of variables were rewritten", largest>>20, rewrittenBytes>>20)
+		h.violate(promiseBounded, "the folder of a node had %d MiB, although only %d MiB of variables were rewritten", largest>>20, rewrittenBytes>>20)
 	}
 	stop()
-	if err := x.removeRewritten(ctx); err != nil {
+	if err := h.removeRewritten(ctx); err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("%s caught up during %d writes of %d MiB; snapshots: %d; largest folder: %d MiB", n.id, w.writes.Load(), rewrittenBytes>>20, snapshots, largest>>20), nil
+	return fmt.Sprintf("%s caught up during %d writes of %d MiB; snapshots: %d; largest folder: %d MiB", n.id, rewrites.writes.Load(), rewrittenBytes>>20, snapshots, largest>>20), nil
 }
 
 // startRewriter starts a rewriter, which runs until the caller calls stop.
-func (x *run) startRewriter(ctx context.Context) (w *rewriter, stop func()) {
+func (h *harness) startRewriter(ctx context.Context) (rewrites *rewriter, stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	w = &rewriter{}
+	rewrites = &rewriter{}
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		for ctx.Err() == nil {
-			cell := rewritingCell(x.lastNumber.Add(1))
-			if _, err := x.load.clients[0].Run(ctx, x.load.withEngine(tasks.Task{Namespace: rewrittenSpace, Source: cell})); err == nil {
-				w.writes.Add(1)
+			cell := rewritingCell(h.lastNumber.Add(1))
+			if _, err := h.client().Run(ctx, h.load.withEngine(tasks.Task{Namespace: rewrittenNamespace, Source: cell})); err == nil {
+				rewrites.writes.Add(1)
 			}
 		}
 	})
 	wg.Go(func() {
 		for sleep(ctx, measureEvery) == nil {
-			for _, n := range x.cluster.members() {
-				w.largest.Store(max(w.largest.Load(), folderBytes(n.dir)))
+			for _, n := range h.cluster.members() {
+				rewrites.largest.Store(max(rewrites.largest.Load(), folderBytes(n.dir)))
 			}
 		}
 	})
-	return w, func() {
+	return rewrites, func() {
 		cancel()
 		wg.Wait()
 	}
@@ -115,33 +120,33 @@ func (x *run) startRewriter(ctx context.Context) (w *rewriter, stop func()) {
 func rewritingCell(seed int64) string {
 	var cell strings.Builder
 	var names []string
-	fmt.Fprintf(&cell, "import \"math/rand\"\nlarge := make([]byte, %d)\n", 16*pieceBytes)
-	for i := range rewrittenBytes / pieceBytes {
+	fmt.Fprintf(&cell, "import \"math/rand\"\nlarge := make([]byte, %d)\n", 16*smallVariableBytes)
+	for i := range rewrittenBytes / smallVariableBytes {
 		names = append(names, fmt.Sprint("b", i))
-		fmt.Fprintf(&cell, "%s := make([]byte, %d)\n", names[i], pieceBytes)
+		fmt.Fprintf(&cell, "%s := make([]byte, %d)\n", names[i], smallVariableBytes)
 	}
 	fmt.Fprintf(&cell, "{ r := rand.New(rand.NewSource(%d)); for _, b := range [][]byte{large, %s} { r.Read(b) } }", seed, strings.Join(names, ", "))
 	return cell.String()
 }
 
 // removeRewritten removes the variables, and waits until all nodes have returned their space.
-func (x *run) removeRewritten(ctx context.Context) error {
-	if err := x.load.clients[0].Namespace(rewrittenSpace).Drop(ctx); err != nil {
+func (h *harness) removeRewritten(ctx context.Context) error {
+	if err := h.client().Namespace(rewrittenNamespace).Drop(ctx); err != nil {
 		return err
 	}
-	return x.waitUntil(ctx, "all state files have shrunk", func() bool {
-		return !slices.ContainsFunc(x.cluster.members(), func(n *node) bool {
+	return h.waitUntil(ctx, "all state files have shrunk", func() bool {
+		return !slices.ContainsFunc(h.cluster.members(), func(n *node) bool {
 			info, err := os.Stat(filepath.Join(n.dir, "state.db"))
-			return err != nil || info.Size() > shrunkState
+			return err != nil || info.Size() > shrunkStateBytes
 		})
 	})
 }
 
 // await waits for a number of further writes.
-func (w *rewriter) await(ctx context.Context, x *run, writes int) error {
+func (r *rewriter) await(ctx context.Context, h *harness, writes int) error {
 	for range writes {
-		done := w.writes.Load()
-		if err := x.waitUntil(ctx, "the variables are written", func() bool { return w.writes.Load() > done }); err != nil {
+		done := r.writes.Load()
+		if err := h.waitUntil(ctx, "the variables are written", func() bool { return r.writes.Load() > done }); err != nil {
 			return err
 		}
 	}
@@ -150,23 +155,24 @@ func (w *rewriter) await(ctx context.Context, x *run, writes int) error {
 
 // awaitCaughtUp waits until a node has applied all entries that the leader had applied just before.
 // That may take any time, as long as the node comes closer.
-func (x *run) awaitCaughtUp(ctx context.Context, n *node) error {
+func (h *harness) awaitCaughtUp(ctx context.Context, n *node) error {
 	// closest is the smallest number of entries by which the node has lagged so far.
 	for closest := uint64(math.MaxUint64); closest > 0; {
-		err := x.waitUntil(ctx, n.id+" comes closer to the leader", func() bool {
-			l := x.cluster.leader(ctx)
-			if l == nil {
+		err := h.waitUntil(ctx, n.id+" comes closer to the leader", func() bool {
+			leader := h.cluster.leader(ctx)
+			if leader == nil {
 				return false
 			}
-			goal, err1 := x.cluster.info(ctx, l)
-			err2 := sleep(ctx, 4*pollEvery)
-			own, err3 := x.cluster.info(ctx, n)
+			leaderInfo, err1 := h.cluster.info(ctx, leader)
+			err2 := sleep(ctx, 4*pollInterval) // time for the node to apply these entries
+			nodeInfo, err3 := h.cluster.info(ctx, n)
 			if errors.Join(err1, err2, err3) != nil {
 				return false
 			}
-			before := closest
-			closest = min(closest, goal.Applied-min(goal.Applied, own.Applied))
-			return closest < before
+			lag := leaderInfo.Applied - min(leaderInfo.Applied, nodeInfo.Applied)
+			isCloser := lag < closest
+			closest = min(closest, lag)
+			return isCloser
 		})
 		if err != nil {
 			return err
@@ -176,23 +182,23 @@ func (x *run) awaitCaughtUp(ctx context.Context, n *node) error {
 }
 
 // highestTerm returns the highest term of the nodes that answer.
-func (x *run) highestTerm(ctx context.Context) (term uint64) {
-	for _, n := range x.cluster.running() {
-		if i, err := x.cluster.info(ctx, n); err == nil {
-			term = max(term, i.Term)
+func (h *harness) highestTerm(ctx context.Context) (term uint64) {
+	for _, n := range h.cluster.running() {
+		if info, err := h.cluster.info(ctx, n); err == nil {
+			term = max(term, info.Term)
 		}
 	}
 	return term
 }
 
 // snapshotsOf returns the number of snapshots that a node has begun to receive. It counts the
-// messages in the node's log file, starting at the byte offset from.
-func (x *run) snapshotsOf(n *node, from int64) int {
-	b, err := os.ReadFile(x.cluster.logPath(n))
+// messages in the node's log file, starting at the byte offset logOffset.
+func (h *harness) snapshotsOf(n *node, logOffset int64) int {
+	b, err := os.ReadFile(h.cluster.logPath(n))
 	if err != nil {
 		return 0
 	}
-	return strings.Count(string(b[from:]), "this node receives a copy of the state")
+	return strings.Count(string(b[logOffset:]), "this node receives a copy of the state")
 }
 
 // folderBytes returns the size of all files in a folder. Files that disappear meanwhile do not

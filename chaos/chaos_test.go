@@ -81,7 +81,7 @@ func TestPlannedEnds(t *testing.T) {
 func TestLoopsOfALargeGroup(t *testing.T) {
 	tier.Nightly(t)
 	sc := sample(t, "loops")
-	sc.contexts = 300
+	sc.groupSize = 300
 	runScenarios(t, sc)
 }
 
@@ -174,11 +174,11 @@ func TestWriteFixture(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := cl.Namespace(fixtureSpace).Exec(t.Context(), "n := 0\nfunc twice(x int) int { return 2 * x }"); err != nil {
+		if _, err := cl.Namespace(fixtureNamespace).Exec(t.Context(), "n := 0\nfunc twice(x int) int { return 2 * x }"); err != nil {
 			t.Fatal(err)
 		}
 		for i := range fixtureTasks {
-			task := tasks.Task{ID: fmt.Sprintf("kept-task-%d", i), Namespace: fixtureSpace, Source: "n++\nn"}
+			task := tasks.Task{ID: fmt.Sprintf("kept-task-%d", i), Namespace: fixtureNamespace, Source: "n++\nn"}
 			if _, err := cl.Run(t.Context(), task); err != nil {
 				t.Fatal(err)
 			}

@@ -19,14 +19,15 @@ import (
 
 // This file has two clients of the scenario "clients": one uses the Go library, and the other the
 // HTTP API. The harness must be able to kill them, so it starts them as processes of the farm
-// command. An environment variable passes the job, called its order, to such a process.
+// command. An environment variable passes the job to such a process.
+
 const (
-	orderVariable = "FARM_CHAOS_ORDER" // JSON of a clientOrder
-	webVariable   = "FARM_CHAOS_HTTP"  // HTTP address of a node; without it, the client uses the library
+	requestVariable     = "FARM_CHAOS_ORDER" // JSON of a jobRequest
+	httpAddressVariable = "FARM_CHAOS_HTTP"  // HTTP address of a node; without it, the client uses the library
 )
 
-// clientOrder is a job, in the JSON of the HTTP API.
-type clientOrder struct {
+// jobRequest is a job, in the JSON of the HTTP API.
+type jobRequest struct {
 	ID            string `json:"id"`
 	Source        string `json:"source"`
 	Call          string `json:"call"`
@@ -36,27 +37,26 @@ type clientOrder struct {
 	FoldCall      string `json:"fold_call,omitempty"`
 }
 
-// spawnOrder starts a process that carries out the job's order.
-func (j *clientJob) spawnOrder(env ...string) error {
-	order, err := json.Marshal(j.order())
+// spawnWithRequest starts a process that runs the job through runRequestedJob.
+func (j *clientJob) spawnWithRequest(env ...string) error {
+	request, err := json.Marshal(j.request())
 	if err != nil {
 		return err
 	}
-	return j.spawn(append(env, orderVariable+"="+string(order)))
+	return j.spawn(append(env, requestVariable+"="+string(request)))
 }
 
-// runOrder carries out an order and ends the process, if the harness has started it for that.
-func runOrder() {
-	text := os.Getenv(orderVariable)
+// runRequestedJob runs the job in requestVariable, and ends the process. It does nothing if that
+// variable is not set.
+func runRequestedJob() {
+	text := os.Getenv(requestVariable)
 	if text == "" {
 		return
 	}
-	var o clientOrder
-	err := json.Unmarshal([]byte(text), &o)
-	if web := os.Getenv(webVariable); err == nil && web != "" {
-		err = o.runOverHTTP("http://" + web + "/v1/jobs")
-	} else if err == nil {
-		err = o.runWithLibrary(context.Background())
+	var request jobRequest
+	err := json.Unmarshal([]byte(text), &request)
+	if err == nil {
+		err = request.run()
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -65,91 +65,110 @@ func runOrder() {
 	os.Exit(0)
 }
 
-// throughLibrary runs tasks.Map.
-type throughLibrary struct{ namedJobs }
+// run runs the job, and prints its results.
+func (r jobRequest) run() error {
+	if address := os.Getenv(httpAddressVariable); address != "" {
+		return r.runOverHTTP("http://" + address + "/v1/jobs")
+	}
+	return r.runWithLibrary(context.Background())
+}
 
-func (throughLibrary) start(_ context.Context, j *clientJob) error { return j.spawnOrder() }
+// libraryClient runs tasks.Map.
+type libraryClient struct{ clientWithJobID }
 
-func (o clientOrder) runWithLibrary(ctx context.Context) error {
-	c, err := tasks.Options{Timeout: patience}.Connect(ctx)
+func (libraryClient) start(_ context.Context, j *clientJob) error { return j.spawnWithRequest() }
+
+func (r jobRequest) runWithLibrary(ctx context.Context) error {
+	client, err := tasks.Options{Timeout: callTimeout}.Connect(ctx)
 	if err != nil {
 		return err
 	}
-	defer c.Close()
-	m := tasks.Map{ID: o.ID, Source: o.Source, Call: o.Call, Chunk: o.Chunk, FoldNamespace: o.FoldNamespace, FoldCall: o.FoldCall}
-	for x, err := range c.Map(m, tasks.Values(o.Inputs)).ResultsWith(ctx, tasks.ResultOptions{}) {
+	defer client.Close()
+	m := tasks.Map{ID: r.ID, Source: r.Source, Call: r.Call, Chunk: r.Chunk, FoldNamespace: r.FoldNamespace, FoldCall: r.FoldCall}
+	for result, err := range client.Map(m, tasks.Values(r.Inputs)).ResultsWith(ctx, tasks.ResultOptions{}) {
 		if err != nil {
 			return err
 		}
-		fmt.Println(x.Position, string(x.Input), x.State, string(x.Value))
+		fmt.Println(result.Position, string(result.Input), result.State, string(result.Value))
 	}
 	return nil
 }
 
-// throughHTTP sends the job to the first node.
-type throughHTTP struct{ namedJobs }
+// httpClient sends the job to the first node.
+type httpClient struct{ clientWithJobID }
 
-// webAddress finds the HTTP address in the log of a node.
-var webAddress = sync.OnceValue(func() *regexp.Regexp {
+// httpAddressPattern finds the HTTP address in the log of a node.
+var httpAddressPattern = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(` http=(\S+)`)
 })
 
-func (throughHTTP) start(_ context.Context, j *clientJob) error {
-	c := j.x.cluster
+func (httpClient) start(_ context.Context, j *clientJob) error {
+	c := j.harness.cluster
 	log, err := os.ReadFile(c.logPath(c.members()[0]))
-	starts := webAddress().FindAllSubmatch(log, -1)
+	starts := httpAddressPattern().FindAllSubmatch(log, -1)
 	if len(starts) == 0 {
 		return errors.Join(errors.New("the first node has no HTTP address"), err)
 	}
 	// Each start logs an address, and the last one is valid.
-	return j.spawnOrder(webVariable + "=" + string(starts[len(starts)-1][1]))
+	lastStart := starts[len(starts)-1]
+	return j.spawnWithRequest(httpAddressVariable + "=" + string(lastStart[1]))
 }
 
 // kill kills the client. Sometimes it also kills the node, which submits the inputs on behalf of
 // the client.
-func (throughHTTP) kill(ctx context.Context, j *clientJob, r *rand.Rand) error {
-	// The node dies about once for each job.
-	if err := j.killProcess(); err != nil || r.IntN(clientKills) > 0 {
+func (httpClient) kill(ctx context.Context, j *clientJob, r *rand.Rand) error {
+	if err := j.killProcess(); err != nil {
 		return err
 	}
-	c := j.x.cluster
+	if r.IntN(clientKills) > 0 { // the node dies about once for each job
+		return nil
+	}
+	c := j.harness.cluster
 	n := c.members()[0]
 	starts := func() int {
 		log, _ := os.ReadFile(c.logPath(n)) // the wait reports a missing log
-		return len(webAddress().FindAll(log, -1))
+		return len(httpAddressPattern().FindAll(log, -1))
 	}
 	before := starts()
-	if _, err := j.x.killAndRestart(ctx, r, n); err != nil {
+	if _, err := j.harness.killAndRestart(ctx, r, n); err != nil {
 		return err
 	}
-	if err := j.x.waitUntil(ctx, "the node serves HTTP again", func() bool { return starts() > before }); err != nil {
+	if err := j.harness.waitUntil(ctx, "the node serves HTTP again", func() bool { return starts() > before }); err != nil {
 		return err
 	}
 	return c.awaitHealthy(ctx)
 }
 
-func (o clientOrder) runOverHTTP(jobs string) error {
+// runOverHTTP submits the job, waits for its end, and prints its results page by page.
+func (r jobRequest) runOverHTTP(jobsURL string) error {
 	var job struct{ State string }
-	err := callHTTP(http.MethodPost, jobs, o, &job)
-	for err == nil && (job.State == "open" || job.State == "running") {
-		err = callHTTP(http.MethodGet, jobs+"/"+o.ID+"?wait=1m", nil, &job)
+	if err := callHTTP(http.MethodPost, jobsURL, r, &job); err != nil {
+		return err
 	}
-	for cursor, more := "", true; err == nil && more; more = cursor != "" {
+	for job.State == "open" || job.State == "running" {
+		if err := callHTTP(http.MethodGet, jobsURL+"/"+r.ID+"?wait=1m", nil, &job); err != nil {
+			return err
+		}
+	}
+	cursor := ""
+	for {
 		var page struct {
 			Results []struct {
 				Position     int
 				State        string
 				Input, Value json.RawMessage
 			}
-			Next string
+			Next string // empty on the last page
 		}
-		err = callHTTP(http.MethodGet, jobs+"/"+o.ID+"/results?cursor="+cursor, nil, &page)
-		for _, x := range page.Results {
-			fmt.Println(x.Position, string(x.Input), x.State, string(x.Value))
+		err := callHTTP(http.MethodGet, jobsURL+"/"+r.ID+"/results?cursor="+cursor, nil, &page)
+		for _, result := range page.Results {
+			fmt.Println(result.Position, string(result.Input), result.State, string(result.Value))
+		}
+		if err != nil || page.Next == "" {
+			return err
 		}
 		cursor = page.Next
 	}
-	return err
 }
 
 // callHTTP sends a request with the JSON of body, unless that is nil, and decodes the answer.

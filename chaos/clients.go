@@ -8,7 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
+	"slices"
 	"syscall"
 
 	"farm/tasks"
@@ -45,20 +45,24 @@ func Mix(n int) int {
 
 // jobPlan is a generated job.
 type jobPlan struct {
-	Inputs, Chunk int
-	FailEvery     int // n: each nth input fails; 0: none
-	Fold          bool
+	Inputs    int  // number of inputs
+	Chunk     int  // inputs of one task
+	FailEvery int  // if not 0, the last of each FailEvery inputs fails
+	Fold      bool // fold the results with mixSource
 }
 
-// outcome returns the outcome of the job as a text.
+// outcome returns the expected outcome of the job as a text. It computes the same as stepSource and
+// mixSource.
 func (p jobPlan) outcome() string {
 	state, results, hash := "succeeded", []string{}, 0
 	for n := range p.Inputs {
 		if p.FailEvery > 0 && n%p.FailEvery == p.FailEvery-1 {
-			state, results = "failed", append(results, "null")
+			state = "failed"
+			results = append(results, "null")
 			continue
 		}
-		results, hash = append(results, fmt.Sprint(n*n)), (hash*31+n*n)%1000003
+		results = append(results, fmt.Sprint(n*n))
+		hash = (hash*31 + n*n) % 1000003
 	}
 	if !p.Fold {
 		hash = 0
@@ -73,13 +77,14 @@ func outcomeText(state string, hash int, results []string) string {
 // clientJob is one run of a plan.
 type clientJob struct {
 	jobPlan
-	x      *run
-	name   string // of its namespaces and folder; also the ID of the job, unless the client chooses that
-	client *childProcess
+	harness *harness
+	name    string // of its namespaces and folder; also the ID of the job, unless the client chooses that
+	client  *childProcess
 }
 
-// jobInterface is a way to start a job.
-type jobInterface interface {
+// clientKind is an interface of farm through which a client starts a job: the command, the library,
+// HTTP or a notebook.
+type clientKind interface {
 	// adapt returns the most similar plan that the interface can run.
 	adapt(jobPlan) jobPlan
 	// start starts a client, and sets j.client.
@@ -94,13 +99,14 @@ type jobInterface interface {
 	finish(ctx context.Context, j *clientJob) (outcome, delivered string, err error)
 }
 
-func (j *clientJob) farm() *tasks.Client { return j.x.load.clients[0] }
+func (j *clientJob) farmClient() *tasks.Client { return j.harness.client() }
 
-func (j *clientJob) path(file string) string { return filepath.Join(j.x.dir, j.name, file) }
+// path returns the path of a file in the client's folder, or that of the folder if file is empty.
+func (j *clientJob) path(file string) string { return filepath.Join(j.harness.dir, j.name, file) }
 
 // spawn starts the farm command as the client.
 func (j *clientJob) spawn(env []string, args ...string) error {
-	binary, err := filepath.Abs(j.x.cluster.options.binary)
+	binary, err := filepath.Abs(j.harness.cluster.options.binary)
 	if err != nil {
 		return err
 	}
@@ -116,8 +122,7 @@ func (j *clientJob) spawn(env []string, args ...string) error {
 	defer stderr.Close()
 	cmd := exec.Command(binary, args...)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = j.path(""), stdout, stderr
-	cmd.Env = append(os.Environ(), "FARM_ADDR="+strings.Join(j.x.cluster.proxyAddrs(), ","), "FARM_TOKEN="+j.x.cluster.token.Text(), "FARM_CONFIG_DIR=config")
-	cmd.Env = append(cmd.Env, env...)
+	cmd.Env = slices.Concat(os.Environ(), j.harness.cluster.clientEnv(), []string{"FARM_CONFIG_DIR=config"}, env)
 	p, err := startProcess(cmd)
 	if err == nil {
 		j.client = p
@@ -127,7 +132,7 @@ func (j *clientJob) spawn(env []string, args ...string) error {
 
 // killProcess kills the client, which must not have ended by itself.
 func (j *clientJob) killProcess() error {
-	if err := j.client.terminate(syscall.SIGKILL, stopLimit); err != nil {
+	if err := j.client.terminate(syscall.SIGKILL, stopTimeout); err != nil {
 		return err
 	}
 	if _, by := j.client.exitStatus(); by != syscall.SIGKILL {
@@ -136,129 +141,139 @@ func (j *clientJob) killProcess() error {
 	return nil
 }
 
+// clientError records that the client has ended unexpectedly, and returns that as an error.
 func (j *clientJob) clientError() error {
 	stderr, _ := os.ReadFile(j.path("stderr"))
-	err := fmt.Errorf("the client of %s has ended with %v: %s", j.name, j.client.cmd.ProcessState, stderr[max(len(stderr)-2000, 0):])
-	j.x.violate(promiseOutcome, "%v", err)
+	err := fmt.Errorf("the client of %s has ended with %v: %s", j.name, j.client.cmd.ProcessState, outputTail(stderr))
+	j.harness.violate(promiseOutcome, "%v", err)
 	return err
 }
 
-func killCommand(ctx context.Context, x *run, r *rand.Rand) (string, error) {
-	return killClients(ctx, x, r, throughCommand{})
+func killCommand(ctx context.Context, h *harness, r *rand.Rand) (string, error) {
+	return killClients(ctx, h, r, commandClient{})
 }
 
-func killLibrary(ctx context.Context, x *run, r *rand.Rand) (string, error) {
-	return killClients(ctx, x, r, throughLibrary{})
+func killLibrary(ctx context.Context, h *harness, r *rand.Rand) (string, error) {
+	return killClients(ctx, h, r, libraryClient{})
 }
 
-func killHTTPClient(ctx context.Context, x *run, r *rand.Rand) (string, error) {
-	return killClients(ctx, x, r, throughHTTP{})
+func killHTTPClient(ctx context.Context, h *harness, r *rand.Rand) (string, error) {
+	return killClients(ctx, h, r, httpClient{})
 }
 
-func killKernel(ctx context.Context, x *run, r *rand.Rand) (string, error) {
-	return killClients(ctx, x, r, &throughNotebook{})
+func killKernel(ctx context.Context, h *harness, r *rand.Rand) (string, error) {
+	return killClients(ctx, h, r, &notebookClient{})
 }
 
 // killClients runs a job without and with kills of its client, and compares the outcomes.
-func killClients(ctx context.Context, x *run, r *rand.Rand, through jobInterface) (string, error) {
-	plan := through.adapt(jobPlan{Inputs: 200 + r.IntN(200), Chunk: 4 + r.IntN(16), FailEvery: r.IntN(2) * (20 + r.IntN(100)), Fold: r.IntN(3) > 0})
+func killClients(ctx context.Context, h *harness, r *rand.Rand, kind clientKind) (string, error) {
+	plan := kind.adapt(jobPlan{
+		Inputs:    200 + r.IntN(200),
+		Chunk:     4 + r.IntN(16),
+		FailEvery: r.IntN(2) * (20 + r.IntN(100)), // 0 in half of the plans
+		Fold:      r.IntN(3) > 0,
+	})
 	var delivered [2]string // without and with kills
 	for i, kills := range []int{0, clientKills} {
-		j := &clientJob{jobPlan: plan, x: x, name: fmt.Sprint("client-", x.lastNumber.Add(1))}
-		outcome, got, err := j.run(ctx, through, kills, r)
+		j := &clientJob{jobPlan: plan, harness: h, name: fmt.Sprint("client-", h.lastNumber.Add(1))}
+		outcome, got, err := j.run(ctx, kind, kills, r)
 		if err != nil {
 			return "", fmt.Errorf("%s, %+v: %w", j.name, plan, err)
 		}
 		if outcome != plan.outcome() {
-			x.violate(promiseOutcome, "%s, %+v: after %d kills the outcome is %.300s, and not %.300s", j.name, plan, kills, outcome, plan.outcome())
+			h.violate(promiseOutcome, "%s, %+v: after %d kills the outcome is %.300s, and not %.300s", j.name, plan, kills, outcome, plan.outcome())
 		}
 		delivered[i] = got
 	}
 	if delivered[0] != delivered[1] {
-		x.violate(promiseOutcome, "%+v: the continued client has delivered %.300q, and the undisturbed one %.300q", plan, delivered[1], delivered[0])
+		h.violate(promiseOutcome, "%+v: the continued client has delivered %.300q, and the undisturbed one %.300q", plan, delivered[1], delivered[0])
 	}
-	x.checked("%+v: the job has the same outcome with and without %d kills of its client", plan, clientKills)
+	h.recordCheck("%+v: the job has the same outcome with and without %d kills of its client", plan, clientKills)
 	return fmt.Sprintf("%+v", plan), nil
 }
 
 // run runs the job, and kills its client the given number of times. The first kill follows the
 // creation of the job. Before each further kill, the gate lets more inputs pass.
-func (j *clientJob) run(ctx context.Context, through jobInterface, kills int, r *rand.Rand) (outcome, delivered string, err error) {
+func (j *clientJob) run(ctx context.Context, kind clientKind, kills int, r *rand.Rand) (outcome, delivered string, err error) {
 	if err := os.MkdirAll(j.path(""), 0o700); err != nil {
 		return "", "", err
 	}
-	if err := j.farm().Namespace(j.name+".gate").Set(ctx, "Gate", 0); err != nil {
+	if err := j.farmClient().Namespace(j.name+".gate").Set(ctx, "Gate", 0); err != nil {
 		return "", "", err
 	}
-	if err := through.start(ctx, j); err != nil {
+	if err := kind.start(ctx, j); err != nil {
 		return "", "", err
 	}
-	defer func() { _ = j.client.terminate(syscall.SIGKILL, stopLimit) }()
-	var id, gate string
+	defer func() { _ = j.client.terminate(syscall.SIGKILL, stopTimeout) }()
+	var id, gate string // the ID of the job, and the namespace with its variable Gate
 	err = j.await(ctx, "the job has tasks", func() bool {
-		id, gate = through.find(ctx, j)
-		job, err := j.farm().JobHandle(id).Get(ctx)
+		id, gate = kind.find(ctx, j)
+		job, err := j.farmClient().JobHandle(id).Get(ctx)
 		return id != "" && err == nil && job.Total > 0
 	})
-	for kill := 0; kill < kills && err == nil; kill++ {
-		err = j.moveGate(ctx, id, gate, kill*j.Inputs/kills)
-		if err == nil {
-			err = through.kill(ctx, j, r)
-		}
-		if err == nil {
-			err = through.start(ctx, j)
-		}
-	}
 	if err != nil {
 		return "", "", err
 	}
-	if err := j.farm().Namespace(gate).Set(ctx, "Gate", j.Inputs); err != nil {
+	for kill := range kills {
+		if err := j.moveGate(ctx, id, gate, kill*j.Inputs/kills); err != nil {
+			return "", "", err
+		}
+		if err := kind.kill(ctx, j, r); err != nil {
+			return "", "", err
+		}
+		if err := kind.start(ctx, j); err != nil {
+			return "", "", err
+		}
+	}
+	if err := j.farmClient().Namespace(gate).Set(ctx, "Gate", j.Inputs); err != nil {
 		return "", "", err
 	}
-	if outcome, delivered, err = through.finish(ctx, j); err != nil {
+	if outcome, delivered, err = kind.finish(ctx, j); err != nil {
 		return "", "", err
 	}
-	job, err := j.farm().JobHandle(id).Get(ctx)
+	job, err := j.farmClient().JobHandle(id).Get(ctx)
 	if err == nil && (job.Finished.IsZero() || job.State == "cancelled" || job.Inputs != uint64(j.Inputs)) {
-		j.x.violate(promiseOutcome, "the client has not continued job %s to its end: %+v", id, job)
+		j.harness.violate(promiseOutcome, "the client has not continued job %s to its end: %+v", id, job)
 	}
 	return outcome, delivered, err
 }
 
 // moveGate lets the inputs below the position "to" pass, and waits until 60% of them have a result.
 func (j *clientJob) moveGate(ctx context.Context, id, gate string, to int) error {
-	if err := j.farm().Namespace(gate).Set(ctx, "Gate", to); err != nil {
+	if err := j.farmClient().Namespace(gate).Set(ctx, "Gate", to); err != nil {
 		return err
 	}
 	return j.await(ctx, "the job has more results", func() bool {
-		job, err := j.farm().JobHandle(id).Get(ctx)
+		job, err := j.farmClient().JobHandle(id).Get(ctx)
 		return err == nil && job.Done >= uint64(to)*6/10
 	})
 }
 
 // await waits until something has happened. It fails if the client ends before that.
 func (j *clientJob) await(ctx context.Context, what string, happened func() bool) error {
-	err := j.x.waitUntil(ctx, what, func() bool { return j.client.hasExited() || happened() })
+	err := j.harness.waitUntil(ctx, what, func() bool { return j.client.hasExited() || happened() })
 	if err == nil && j.client.hasExited() {
 		return j.clientError()
 	}
 	return err
 }
 
-// namedJobs has the methods that the command, the library and HTTP share. Their clients are told
-// the ID of the job, and exit when the job ends.
-type namedJobs struct{}
+// clientWithJobID has the methods that the command, the library and HTTP share. Their clients are
+// told the ID of the job, and exit when the job ends.
+type clientWithJobID struct{}
 
-func (namedJobs) adapt(p jobPlan) jobPlan { return p }
+func (clientWithJobID) adapt(p jobPlan) jobPlan { return p }
 
-func (namedJobs) find(_ context.Context, j *clientJob) (id, gate string) {
+func (clientWithJobID) find(_ context.Context, j *clientJob) (id, gate string) {
 	return j.name, j.name + ".gate"
 }
 
-func (namedJobs) kill(_ context.Context, j *clientJob, _ *rand.Rand) error { return j.killProcess() }
+func (clientWithJobID) kill(_ context.Context, j *clientJob, _ *rand.Rand) error {
+	return j.killProcess()
+}
 
-func (namedJobs) finish(ctx context.Context, j *clientJob) (outcome, delivered string, err error) {
-	if err := j.x.waitUntil(ctx, "the client ends", j.client.hasExited); err != nil {
+func (clientWithJobID) finish(ctx context.Context, j *clientJob) (outcome, delivered string, err error) {
+	if err := j.harness.waitUntil(ctx, "the client ends", j.client.hasExited); err != nil {
 		return "", "", err
 	}
 	code, _ := j.client.exitStatus()
@@ -273,15 +288,16 @@ func (namedJobs) finish(ctx context.Context, j *clientJob) (outcome, delivered s
 	return outcome, fmt.Sprintf("exit code %d, %s", code, printed), err
 }
 
+// outcomeInFarm waits for the end of the job, and returns its outcome as the farm has stored it.
 func (j *clientJob) outcomeInFarm(ctx context.Context) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, healthLimit)
+	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
-	job, err := j.farm().JobHandle(j.name).Wait(ctx)
+	job, err := j.farmClient().JobHandle(j.name).Wait(ctx)
 	if err != nil {
 		return "", err
 	}
 	var results []string
-	for value, err := range j.farm().JobHandle(j.name).Results(ctx) {
+	for value, err := range j.farmClient().JobHandle(j.name).Results(ctx) {
 		if _, failed := errors.AsType[*tasks.InputError](err); failed {
 			value = []byte("null")
 		} else if err != nil {
@@ -291,35 +307,36 @@ func (j *clientJob) outcomeInFarm(ctx context.Context) (string, error) {
 	}
 	hash := 0
 	if j.Fold {
-		err = j.farm().Namespace(j.name).Get(ctx, "Hash", &hash)
+		err = j.farmClient().Namespace(j.name).Get(ctx, "Hash", &hash)
 	}
 	return outcomeText(job.State, hash, results), err
 }
 
-// order returns the job for a client.
-func (j *clientJob) order() clientOrder {
-	o := clientOrder{ID: j.name, Call: "Step", Chunk: j.Chunk}
-	o.Source = fmt.Sprintf("import (\"errors\"; \"farm\"; gate %q)\n", "ns/"+j.name+".gate") + fmt.Sprintf(stepSource, "gate.Gate", j.FailEvery)
+// request returns the job for a client.
+func (j *clientJob) request() jobRequest {
+	request := jobRequest{ID: j.name, Call: "Step", Chunk: j.Chunk}
+	request.Source = fmt.Sprintf("import (\"errors\"; \"farm\"; gate %q)\n", "ns/"+j.name+".gate") + fmt.Sprintf(stepSource, "gate.Gate", j.FailEvery)
 	if j.Fold {
-		o.Source, o.FoldNamespace, o.FoldCall = o.Source+mixSource, j.name, "Mix"
+		request.Source += mixSource
+		request.FoldNamespace, request.FoldCall = j.name, "Mix"
 	}
 	for n := range j.Inputs {
-		o.Inputs = append(o.Inputs, n)
+		request.Inputs = append(request.Inputs, n)
 	}
-	return o
+	return request
 }
 
-// throughCommand runs "farm map".
-type throughCommand struct{ namedJobs }
+// commandClient runs "farm map".
+type commandClient struct{ clientWithJobID }
 
-func (throughCommand) start(_ context.Context, j *clientJob) error {
-	o := j.order()
-	if err := writeFiles(j.path(""), map[string][]byte{"step.go": []byte(o.Source)}); err != nil {
+func (commandClient) start(_ context.Context, j *clientJob) error {
+	request := j.request()
+	if err := writeFiles(j.path(""), map[string][]byte{"step.go": []byte(request.Source)}); err != nil {
 		return err
 	}
-	args := []string{"map", "--id", o.ID, "--call", o.Call, "--chunk", fmt.Sprint(o.Chunk), "--max-failures", "-1", "--grid", fmt.Sprintf("n=0..%d", j.Inputs-1)}
+	args := []string{"map", "--id", request.ID, "--call", request.Call, "--chunk", fmt.Sprint(request.Chunk), "--max-failures", "-1", "--grid", fmt.Sprintf("n=0..%d", j.Inputs-1)}
 	if j.Fold {
-		args = append(args, "--fold", o.FoldNamespace+":"+o.FoldCall)
+		args = append(args, "--fold", request.FoldNamespace+":"+request.FoldCall)
 	}
 	return j.spawn(nil, append(args, "step.go")...)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -24,17 +25,20 @@ import (
 	"farm/tasks"
 )
 
+// This file starts, watches and stops the processes of a farm. Clients and nodes reach each node
+// through its proxies (network.go), which faults can disturb. The harness itself asks a node
+// directly, through node.conn.
+
 // Time limits for a cluster. They are long, because slow machines run these tests too: an
 // operation must only fail a check if it is wrong, not if it is late.
 const (
-	healthLimit = 90 * time.Second // for the cluster to become healthy after a fault
-	// servedLimit is for the cluster to serve clients again. It is well below their timeout, the
-	// constant patience.
-	servedLimit = 45 * time.Second
-	stopLimit   = 30 * time.Second // for a node to stop after SIGTERM
-	askLimit    = 2 * time.Second  // for one question to a node
-	pollEvery   = 25 * time.Millisecond
-	nodeSlots   = 2 // attempts that a node runs at once
+	healthTimeout = 90 * time.Second // for the cluster to become healthy, and for most other waits
+	// maxOutage is for the cluster to serve clients again. It is well below callTimeout.
+	maxOutage      = 45 * time.Second
+	stopTimeout    = 30 * time.Second // for a node to stop after SIGTERM
+	requestTimeout = 2 * time.Second  // for one question to a node
+	pollInterval   = 25 * time.Millisecond
+	nodeSlots      = 2 // attempts that a node runs at once
 )
 
 // node is one node of a cluster. Its replacement gets a new ID and new addresses.
@@ -48,14 +52,16 @@ type node struct {
 	smallDisk bool                // its folder is a separate small file system, which a test can fill
 }
 
+func (n *node) isRunning() bool { return n.proc != nil && !n.proc.hasExited() }
+
 // clusterOptions are the properties of a cluster that a scenario needs.
 type clusterOptions struct {
 	dir, binary, logStore string
 	nodes                 int
-	workers               int           // number of processes that serve handlers
+	handlerWorkers        int           // number of processes that serve handlers
 	machines              int           // number of processes of "farm worker"; if there are any, the nodes run no work
 	drainTimeout          time.Duration // as in Scenario
-	files                 bool          // the machines run programs and commands
+	runsPrograms          bool          // the machines run programs and commands
 	args                  []string      // additional arguments of farm node
 	smallDisk             bool          // put the folder of the last node on a small file system, if the system permits it
 	fixture               string        // name of an archive with the data of the first node
@@ -69,25 +75,27 @@ type cluster struct {
 	net     *network
 	token   *credential.Token // secret of the farm; nil if it is open
 
-	mu        sync.Mutex
-	nodes     []*node         // members
-	workers   []*childProcess // processes that serve handlers
-	machines  []*machine
-	founders  []string // addresses of the first nodes
-	nextHost  int
-	nodeByPID map[int]string // names of nodes and machines by process ID, also of ended processes
+	mu             sync.Mutex
+	nodes          []*node         // members
+	handlerWorkers []*childProcess // processes that serve handlers
+	machines       []*machine
+	founders       []string       // addresses of the nodes with which the cluster began
+	nextHost       int            // node.host of the next node
+	nameByPID      map[int]string // names of nodes and machines by process ID, also of ended processes
 }
 
-func startCluster(ctx context.Context, o clusterOptions) (c *cluster, err error) {
-	c = &cluster{options: o, nodeByPID: map[int]string{}}
-	if err := os.MkdirAll(o.dir, 0o700); err != nil {
+// startCluster starts the nodes, handler workers and machines, and waits until the cluster is
+// healthy.
+func startCluster(ctx context.Context, options clusterOptions) (c *cluster, err error) {
+	c = &cluster{options: options, nameByPID: map[int]string{}}
+	if err := os.MkdirAll(options.dir, 0o700); err != nil {
 		return nil, err
 	}
 	// With an old release the farm is open, and has no token.
-	if c.token, err = credential.LocalSecret(o.dir, o.oldBinary != ""); err != nil {
+	if c.token, err = credential.LocalSecret(options.dir, options.oldBinary != ""); err != nil {
 		return nil, err
 	}
-	if c.net, err = newNetwork(c.pids, c.owner); err != nil {
+	if c.net, err = newNetwork(c.pids, c.processName); err != nil {
 		return nil, err
 	}
 	defer func() {
@@ -95,7 +103,7 @@ func startCluster(ctx context.Context, o clusterOptions) (c *cluster, err error)
 			err = errors.Join(err, c.stop())
 		}
 	}()
-	for range o.nodes {
+	for range options.nodes {
 		n, err := c.newNode()
 		if err != nil {
 			return c, err
@@ -114,8 +122,11 @@ func startCluster(ctx context.Context, o clusterOptions) (c *cluster, err error)
 	if err := c.startWorkers(); err != nil {
 		return c, err
 	}
-	if err := c.awaitHealthy(ctx); err != nil || o.machines == 0 {
+	if err := c.awaitHealthy(ctx); err != nil {
 		return c, err
+	}
+	if options.machines == 0 {
+		return c, nil
 	}
 	return c, c.startMachines(ctx)
 }
@@ -176,21 +187,23 @@ func (c *cluster) spawn(n *node, env ...string) error {
 	if c.token != nil {
 		args = append(args, "--secret", credential.SecretPath(c.options.dir))
 	}
-	if n.host < len(c.founders) {
+	isFounder := n.host < len(c.founders)
+	if isFounder {
 		args = append(args, "--bootstrap-expect", strconv.Itoa(len(c.founders)))
 	}
-	if n.host >= len(c.founders) || len(c.founders) > 1 {
+	if !isFounder || len(c.founders) > 1 { // a single founder has nobody to join
 		args = append(args, "--join", strings.Join(c.proxyAddrs(), ","))
 	}
-	if c.options.logStore != "" && c.options.fixture == "" {
+	if c.options.logStore != "" && c.options.fixture == "" { // a fixture has its log store already
 		args = append(args, "--log-store", c.options.logStore)
 	}
-	binary, more := c.command(n)
-	cmd := exec.Command(binary, slices.Concat(args, more, c.options.args)...)
+	binary, buildArgs := c.command(n)
+	cmd := exec.Command(binary, slices.Concat(args, buildArgs, c.options.args)...)
 	// Each node watches two files, with which faults can shift its clock and make its writes hang.
 	cmd.Env = append(os.Environ(), clock.Variable+"="+c.clockPath(n), failpoint.Variable+"=log.before-write:1:stall:"+c.stallPath(n))
 	if c.token == nil {
-		// This is a variable, because the last release would refuse the corresponding flag.
+		// This is an environment variable, because the last release would refuse the corresponding
+		// flag.
 		cmd.Env = append(cmd.Env, "FARM_NODE_OPEN=true")
 	}
 	cmd.Env = append(cmd.Env, env...)
@@ -202,12 +215,12 @@ func (c *cluster) spawn(n *node, env ...string) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	n.proc = p
-	c.nodeByPID[p.pid()] = n.id
+	c.nameByPID[p.pid()] = n.id
 	return nil
 }
 
-// logPath returns the file with the output of a node's process. Functions such as logged, logSize
-// and logTail read this log file, and not the Raft log.
+// logPath returns the file with the output of a node's process. Functions such as logContains,
+// logSize and logTail read this log file, and not the Raft log.
 func (c *cluster) logPath(n *node) string { return n.dir + ".log" }
 
 // clockPath returns the file with the duration by which the wall clock of a node is wrong.
@@ -223,11 +236,17 @@ func (c *cluster) members() []*node {
 	return slices.Clone(c.nodes)
 }
 
-// running returns the nodes whose processes run.
-func (c *cluster) running() []*node {
-	return slices.DeleteFunc(c.members(), func(n *node) bool { return n.proc == nil || n.proc.hasExited() })
+func (c *cluster) randomMember(r *rand.Rand) *node {
+	members := c.members()
+	return members[r.IntN(len(members))]
 }
 
+// running returns the nodes whose processes run.
+func (c *cluster) running() []*node {
+	return slices.DeleteFunc(c.members(), func(n *node) bool { return !n.isRunning() })
+}
+
+// proxyAddrs returns the addresses at which clients reach the members.
 func (c *cluster) proxyAddrs() []string {
 	var out []string
 	for _, n := range c.members() {
@@ -236,6 +255,12 @@ func (c *cluster) proxyAddrs() []string {
 	return out
 }
 
+// clientEnv returns the environment variables with which the farm command uses the cluster.
+func (c *cluster) clientEnv() []string {
+	return []string{"FARM_ADDR=" + strings.Join(c.proxyAddrs(), ","), "FARM_TOKEN=" + c.token.Text()}
+}
+
+// pids returns the process IDs of the running nodes and machines.
 func (c *cluster) pids() []int {
 	var out []int
 	for _, n := range c.running() {
@@ -247,11 +272,11 @@ func (c *cluster) pids() []int {
 	return out
 }
 
-// owner returns the name of the node or machine with a process ID, or "".
-func (c *cluster) owner(pid int) string {
+// processName returns the name of the node or machine with a process ID, or "".
+func (c *cluster) processName(pid int) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.nodeByPID[pid]
+	return c.nameByPID[pid]
 }
 
 // dial connects a client through the proxies of the given nodes, or of all nodes if none are
@@ -281,9 +306,9 @@ func (c *cluster) infoWithHash(ctx context.Context, n *node) (*api.NodeInfo, err
 }
 
 func (c *cluster) askInfo(ctx context.Context, n *node, request *api.InfoRequest) (*api.NodeInfo, error) {
-	ctx, cancel := context.WithTimeout(ctx, askLimit)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	n.conn.ResetConnectBackoff()
+	n.conn.ResetConnectBackoff() // the node may just have restarted
 	return api.NewPeersClient(n.conn).Info(ctx, request)
 }
 
@@ -294,13 +319,13 @@ func (c *cluster) leader(ctx context.Context) *node {
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	for _, n := range members {
-		if n.proc == nil || n.proc.hasExited() {
+		if !n.isRunning() {
 			continue
 		}
 		wg.Go(func() {
-			if i, err := c.info(ctx, n); err == nil && i.Leader != "" {
+			if info, err := c.info(ctx, n); err == nil && info.Leader != "" {
 				mu.Lock()
-				votes[i.Leader]++
+				votes[info.Leader]++
 				mu.Unlock()
 			}
 		})
@@ -316,11 +341,11 @@ func (c *cluster) leader(ctx context.Context) *node {
 
 // follower returns a random running node that is not the leader. pick returns a number below n.
 func (c *cluster) follower(ctx context.Context, pick func(n int) int) (*node, error) {
-	l := c.leader(ctx)
-	if l == nil {
+	leader := c.leader(ctx)
+	if leader == nil {
 		return nil, errors.New("the cluster has no leader")
 	}
-	others := slices.DeleteFunc(c.running(), func(n *node) bool { return n == l })
+	others := slices.DeleteFunc(c.running(), func(n *node) bool { return n == leader })
 	if len(others) == 0 {
 		return nil, errors.New("the cluster has no running follower")
 	}
@@ -329,7 +354,7 @@ func (c *cluster) follower(ctx context.Context, pick func(n int) int) (*node, er
 
 // status asks a node for the status of the cluster.
 func (c *cluster) status(ctx context.Context, n *node) (*api.Status, error) {
-	ask, cancel := context.WithTimeout(ctx, 2*askLimit)
+	ask, cancel := context.WithTimeout(ctx, 2*requestTimeout)
 	defer cancel()
 	r, err := api.NewFarmClient(n.conn).One(ask, &api.Call{Op: &api.Call_Status{Status: &api.GetStatus{}}})
 	if err != nil {
@@ -341,70 +366,71 @@ func (c *cluster) status(ctx context.Context, n *node) (*api.Status, error) {
 	return r.GetStatus(), nil
 }
 
-// problem returns the reason why the cluster is not healthy, or nil. In a healthy cluster
+// healthProblem returns the reason why the cluster is not healthy, or nil. In a healthy cluster
 // all nodes run and vote, they agree about the members and the leader, and all workers are
 // ready.
-func (c *cluster) problem(ctx context.Context) error {
-	l := c.leader(ctx)
-	if l == nil {
+func (c *cluster) healthProblem(ctx context.Context) error {
+	leader := c.leader(ctx)
+	if leader == nil {
 		return errors.New("the cluster has no leader")
 	}
 	members := c.members()
-	s, err := c.status(ctx, l)
+	status, err := c.status(ctx, leader)
 	if err != nil {
-		return fmt.Errorf("ask the leader %s for its status: %w", l.id, err)
+		return fmt.Errorf("ask the leader %s for its status: %w", leader.id, err)
 	}
-	ready, named := map[string]bool{}, map[string]bool{} // by node ID, by worker ID
-	for _, w := range s.Workers {
-		ready[w.Node] = w.State == "ready"
-		named[w.Id] = w.State == "ready"
+	readyByNode, readyByWorker := map[string]bool{}, map[string]bool{}
+	for _, w := range status.Workers {
+		readyByNode[w.Node] = w.State == "ready"
+		readyByWorker[w.Id] = w.State == "ready"
 	}
-	there := map[string]*api.NodeInfo{}
-	for _, n := range s.Nodes {
-		there[n.Id] = n
+	listed := map[string]*api.NodeInfo{}
+	for _, n := range status.Nodes {
+		listed[n.Id] = n
 	}
+	const maxLag = 1000 // log entries
 	for _, n := range members {
-		switch i := there[n.id]; {
-		case i == nil:
+		switch info := listed[n.id]; {
+		case info == nil:
 			return fmt.Errorf("%s is not a member", n.id)
-		case !i.Reachable || i.Leader != l.id:
-			return fmt.Errorf("%s is unreachable, or its leader is %q", n.id, i.Leader)
-		case !i.Voter:
+		case !info.Reachable || info.Leader != leader.id:
+			return fmt.Errorf("%s is unreachable, or its leader is %q", n.id, info.Leader)
+		case !info.Voter:
 			return fmt.Errorf("%s does not vote yet", n.id)
-		case !ready[n.id] && c.options.machines == 0:
+		case !readyByNode[n.id] && c.options.machines == 0:
 			return fmt.Errorf("the worker of %s is not ready", n.id)
-		case i.Applied+1000 < s.Nodes[0].Applied:
-			return fmt.Errorf("%s is far behind, at entry %d", n.id, i.Applied)
+		case info.Applied+maxLag < status.Nodes[0].Applied:
+			return fmt.Errorf("%s is far behind, at entry %d", n.id, info.Applied)
 		}
 	}
-	for i := range c.options.workers {
-		if !named[workerName(i)] {
+	for i := range c.options.handlerWorkers {
+		if !readyByWorker[workerName(i)] {
 			return fmt.Errorf("%s is not ready", workerName(i))
 		}
 	}
-	if len(s.Nodes) != len(members) {
-		return fmt.Errorf("the cluster has %d members, want %d", len(s.Nodes), len(members))
+	if len(status.Nodes) != len(members) {
+		return fmt.Errorf("the cluster has %d members, want %d", len(status.Nodes), len(members))
 	}
-	return c.machineProblem(named)
+	return c.machineProblem(readyByWorker)
 }
 
 // awaitHealthy waits until the cluster is healthy. It fails at once if the process of a node
 // has ended.
 func (c *cluster) awaitHealthy(ctx context.Context) error {
-	limited, cancel := context.WithTimeout(ctx, healthLimit)
+	limited, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
-	var last error
+	var problem error
 	err := poll(limited, func() (bool, error) {
 		for _, n := range c.members() {
 			if n.proc != nil && n.proc.hasExited() {
 				return false, fmt.Errorf("node %s ended: %s", n.id, c.exitDescription(n))
 			}
 		}
-		last = c.problem(limited)
-		return last == nil, nil
+		problem = c.healthProblem(limited)
+		return problem == nil, nil
 	})
-	if err != nil && last != nil && ctx.Err() == nil && limited.Err() != nil {
-		return fmt.Errorf("the cluster did not become healthy within %v: %w", healthLimit, last)
+	if err != nil && problem != nil && ctx.Err() == nil && limited.Err() != nil {
+		return fmt.Errorf("the cluster did not become healthy within %v: %w", healthTimeout, problem)
 	}
 	return err
 }
@@ -425,16 +451,19 @@ func (c *cluster) logTail(n *node) string {
 	if err != nil {
 		return ""
 	}
-	lines := strings.Split(strings.TrimRight(string(b[max(0, len(b)-4096):]), "\n"), "\n")
-	return "\n  " + strings.Join(lines[max(0, len(lines)-6):], "\n  ")
+	const maxBytes, maxLines = 4096, 6
+	lines := strings.Split(strings.TrimRight(string(b[max(0, len(b)-maxBytes):]), "\n"), "\n")
+	return "\n  " + strings.Join(lines[max(0, len(lines)-maxLines):], "\n  ")
 }
 
-// logged reports whether a node's log file contains a text after the byte offset from.
-func (c *cluster) logged(n *node, from int64, text string) bool {
+// logContains reports whether a node's log file contains a text after the byte offset logOffset.
+func (c *cluster) logContains(n *node, logOffset int64, text string) bool {
 	b, err := os.ReadFile(c.logPath(n))
-	return err == nil && int64(len(b)) >= from && strings.Contains(string(b[from:]), text)
+	return err == nil && int64(len(b)) >= logOffset && strings.Contains(string(b[logOffset:]), text)
 }
 
+// logSize returns the size of a node's log file. As a logOffset, it limits a search to later
+// messages.
 func (c *cluster) logSize(n *node) int64 {
 	st, err := os.Stat(c.logPath(n))
 	if err != nil {
@@ -459,13 +488,13 @@ func (c *cluster) awaitExit(ctx context.Context, n *node, limit time.Duration) (
 // removeMember removes a node from the cluster.
 func (c *cluster) removeMember(ctx context.Context, n *node) error {
 	err := poll(ctx, func() (bool, error) {
-		l := c.leader(ctx)
-		if l == nil {
+		leader := c.leader(ctx)
+		if leader == nil {
 			return false, nil
 		}
-		ask, cancel := context.WithTimeout(ctx, 5*askLimit)
+		ask, cancel := context.WithTimeout(ctx, 5*requestTimeout)
 		defer cancel()
-		r, err := api.NewPeersClient(l.conn).Remove(ask, &api.RemoveRequest{Id: n.id})
+		r, err := api.NewPeersClient(leader.conn).Remove(ask, &api.RemoveRequest{Id: n.id})
 		return err == nil && r.Error == nil, nil
 	})
 	if err != nil {
@@ -473,7 +502,7 @@ func (c *cluster) removeMember(ctx context.Context, n *node) error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.nodes = slices.DeleteFunc(c.nodes, func(x *node) bool { return x == n })
+	c.nodes = slices.DeleteFunc(c.nodes, func(member *node) bool { return member == n })
 	return nil
 }
 
@@ -499,13 +528,13 @@ func (c *cluster) startMember(n *node) error {
 func (c *cluster) stop() error {
 	var wg sync.WaitGroup
 	c.mu.Lock()
-	workers := slices.Clone(c.workers)
+	workers := slices.Clone(c.handlerWorkers)
 	for _, m := range c.machines {
 		workers = append(workers, m.proc)
 	}
 	c.mu.Unlock()
 	for _, p := range workers { // workers have no data to check, so they need no orderly stop
-		if err := p.terminate(syscall.SIGKILL, stopLimit); err != nil {
+		if err := p.terminate(syscall.SIGKILL, stopTimeout); err != nil {
 			return err
 		}
 	}
@@ -514,7 +543,8 @@ func (c *cluster) stop() error {
 	for i, n := range members {
 		wg.Go(func() {
 			if n.proc != nil {
-				errs[i] = errors.Join(n.proc.signal(syscall.SIGCONT), n.proc.terminate(syscall.SIGTERM, stopLimit))
+				// A fault may have left the process frozen.
+				errs[i] = errors.Join(n.proc.signal(syscall.SIGCONT), n.proc.terminate(syscall.SIGTERM, stopTimeout))
 			}
 			n.conn.Close()
 		})
@@ -542,7 +572,7 @@ func poll(ctx context.Context, done func() (bool, error)) error {
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
-		case <-time.After(pollEvery):
+		case <-time.After(pollInterval):
 		}
 	}
 }

@@ -17,11 +17,13 @@
 //
 // # Conventions
 //
-//   - The harness is this package. Most functions get the state of its present run as x.
+//   - A run is one execution of a scenario. The type harness has its state, and most functions get
+//     it as h. Start reading at [Scenario.Run].
 //   - A function that injects a fault returns its evidence: a text for the report that shows the
 //     effect of the fault. Its error means that the harness could not go on. A promise that farm
-//     has broken is recorded with x.violate.
-//   - A machine is a process of "farm worker".
+//     has broken is recorded with h.violate.
+//   - A machine is a process of "farm worker". A handler worker is a process that serves the
+//     handlers of this package.
 //   - A gate is a file or variable for which tasks wait until the harness opens it. It keeps a job
 //     from ending before its fault.
 //   - A node has a Raft log, and a log file with the output of its process.

@@ -18,14 +18,19 @@ import (
 	"farm/tasks"
 )
 
-// fault is a change to a cluster that farm must survive. inject makes the change, checks that
-// it took effect, undoes it, and returns the evidence. It returns an error if the change was
-// not possible or had no visible effect. The caller waits for a healthy cluster before and
-// after the call.
+// This file has the table of all faults, and the basic faults themselves: those of processes, of
+// the network, and of leaders and members. The other faults are in the files of their scenarios.
+
+// fault is a change to a cluster that farm must survive.
 type fault struct {
 	about  string
-	inject func(ctx context.Context, x *run, r *rand.Rand) (evidence string, err error)
+	inject faultFunc
 }
+
+// faultFunc makes the change of a fault, checks that it took effect, undoes it, and returns the
+// evidence. It returns an error if the change was not possible or had no visible effect.
+// injectFault waits for a healthy cluster before and after the call.
+type faultFunc = func(ctx context.Context, h *harness, r *rand.Rand) (evidence string, err error)
 
 // faults contains all faults by name.
 var faults = map[string]fault{
@@ -82,9 +87,9 @@ var faults = map[string]fault{
 	"crash-snapshot":      {"kill a node before it deletes old log entries", crashAt("snapshot.write")},
 	"leave-oldest-format": {"add nodes to a node with data of the oldest format, then remove that node", leaveOldest},
 
-	"kill-during-snapshot":   {"kill a follower while another one receives a long snapshot", duringSnapshot(loss{})},
-	"kill-snapshot-sender":   {"kill the leader while a follower receives a long snapshot", duringSnapshot(loss{leader: true})},
-	"freeze-snapshot-sender": {"stop the leader's process while a follower receives a long snapshot", duringSnapshot(loss{leader: true, frozen: true})},
+	"kill-during-snapshot":   {"kill a follower while another one receives a long snapshot", duringSnapshot(nodeLoss{})},
+	"kill-snapshot-sender":   {"kill the leader while a follower receives a long snapshot", duringSnapshot(nodeLoss{leader: true})},
+	"freeze-snapshot-sender": {"stop the leader's process while a follower receives a long snapshot", duringSnapshot(nodeLoss{leader: true, frozen: true})},
 
 	"deploy-kill-leader":  {"kill the leader during a deployment or rollback", whileDeploying(killLeader)},
 	"deploy-kill-all":     {"kill all nodes during a deployment or rollback", whileDeploying(killAll)},
@@ -95,8 +100,8 @@ var faults = map[string]fault{
 	"peek-old-leader":     {"read objects at a stopped leader, after its successor has changed them", peekOldLeader},
 	"move-objects":        {"move objects to other workers between reads", moveCounters},
 
-	"program-job":              {"kill machines, nodes and the client during a job of a program with files", duringFileJob(&programWork)},
-	"command-job":              {"kill machines, nodes and the client during a job of commands", duringFileJob(&commandWork)},
+	"program-job":              {"kill machines, nodes and the client during a job of a program with files", duringFileJob(&programJobSpec)},
+	"command-job":              {"kill machines, nodes and the client during a job of commands", duringFileJob(&commandJobSpec)},
 	"crash-stored":             {"kill the leader after it has stored chunks, before it commits them", withLargeFiles(crashStored)},
 	"wipe-holder":              {"delete the data of one of the two nodes that have the files of a job", withLargeFiles(wipeNodeWithChunks)},
 	"damage-chunks":            {"damage or delete each chunk on one of the nodes", withLargeFiles(damageChunks)},
@@ -121,29 +126,29 @@ var faults = map[string]fault{
 	"ends-methods":             {"like ends-cells, with the methods of a program", throughPlannedEnds(storeIntervalMethods, longStoreInterval, endsOfMachines)},
 	"ends-default":             {"like ends-cells, without --store-every", throughPlannedEnds(storeIntervalCells, defaultStoreInterval, endsOfMachines)},
 	"ends-nodes":               {"drain and restart the nodes on which a loop with --store-every runs", throughPlannedEnds(storeIntervalCells, longStoreInterval, endsOfNodes)},
-	"kill-machine":             {"kill a worker machine during a long task, and replace it", onMachine(endBy(syscall.SIGKILL), false)},
-	"stop-machine":             {"stop a worker machine with SIGTERM during a long task, and replace it", onMachine(endBy(syscall.SIGTERM), false)},
-	"freeze-machine":           {"stop the process of a worker machine until its long task runs elsewhere", onMachine(freezeMachine, false)},
-	"cut-machine":              {"disconnect a worker machine until its long task runs elsewhere", onMachine(cutMachine, false)},
-	"interrupt-machine":        {"disconnect a worker machine until the farm waits for its long task", onMachine(interruptMachine, false)},
-	"kill-machine-leader":      {"like kill-machine, while the leader dies", onMachine(endBy(syscall.SIGKILL), true)},
-	"stop-machine-leader":      {"like stop-machine, while the leader dies", onMachine(endBy(syscall.SIGTERM), true)},
-	"freeze-machine-leader":    {"like freeze-machine, while the leader dies", onMachine(freezeMachine, true)},
-	"cut-machine-leader":       {"like cut-machine, while the leader dies", onMachine(cutMachine, true)},
-	"interrupt-machine-leader": {"like interrupt-machine, while the leader dies", onMachine(interruptMachine, true)},
+	"kill-machine":             {"kill a worker machine during a long task, and replace it", onMachine(endBy(syscall.SIGKILL), leaderSurvives)},
+	"stop-machine":             {"stop a worker machine with SIGTERM during a long task, and replace it", onMachine(endBy(syscall.SIGTERM), leaderSurvives)},
+	"freeze-machine":           {"stop the process of a worker machine until its long task runs elsewhere", onMachine(freezeMachine, leaderSurvives)},
+	"cut-machine":              {"disconnect a worker machine until its long task runs elsewhere", onMachine(cutMachine, leaderSurvives)},
+	"interrupt-machine":        {"disconnect a worker machine until the farm waits for its long task", onMachine(interruptMachine, leaderSurvives)},
+	"kill-machine-leader":      {"like kill-machine, while the leader dies", onMachine(endBy(syscall.SIGKILL), leaderDies)},
+	"stop-machine-leader":      {"like stop-machine, while the leader dies", onMachine(endBy(syscall.SIGTERM), leaderDies)},
+	"freeze-machine-leader":    {"like freeze-machine, while the leader dies", onMachine(freezeMachine, leaderDies)},
+	"cut-machine-leader":       {"like cut-machine, while the leader dies", onMachine(cutMachine, leaderDies)},
+	"interrupt-machine-leader": {"like interrupt-machine, while the leader dies", onMachine(interruptMachine, leaderDies)},
 }
 
 // ---- processes ----
 
 // kill kills nodes at once and checks that their processes are gone.
-func (x *run) kill(nodes ...*node) error {
+func (h *harness) kill(nodes ...*node) error {
 	for _, n := range nodes {
 		if err := n.proc.signal(syscall.SIGKILL); err != nil {
 			return err
 		}
 	}
 	for _, n := range nodes {
-		if err := n.proc.terminate(syscall.SIGKILL, stopLimit); err != nil {
+		if err := n.proc.terminate(syscall.SIGKILL, stopTimeout); err != nil {
 			return err
 		}
 		if _, err := os.Stat(fmt.Sprintf("/proc/%d", n.proc.pid())); err == nil {
@@ -157,26 +162,26 @@ func (x *run) kill(nodes ...*node) error {
 // first waits until the cluster acknowledges new calls. If the scenario needs replays, it also puts
 // a long task, the witness, on the first victim, and waits until another node has run that task
 // again.
-func (x *run) killAndRestart(ctx context.Context, r *rand.Rand, nodes ...*node) (_ string, err error) {
-	keepsMajority := 2*len(nodes) < len(x.cluster.members())
+func (h *harness) killAndRestart(ctx context.Context, r *rand.Rand, nodes ...*node) (_ string, err error) {
+	keepsMajority := 2*len(nodes) < len(h.cluster.members())
 	var witness *tasks.Submitted
-	if x.scenario.needsReplays && keepsMajority {
-		if witness, err = x.placeWitness(ctx, nodes[0]); err != nil {
+	if h.scenario.needsReplays && keepsMajority {
+		if witness, err = h.placeWitness(ctx, nodes[0]); err != nil {
 			return "", err
 		}
 	}
-	acked := x.history.nextAck()
+	acked := h.history.nextAck()
 	before := processIDs(nodes)
-	if err := x.kill(nodes...); err != nil {
+	if err := h.kill(nodes...); err != nil {
 		return "", err
 	}
 	if keepsMajority {
-		if err := x.awaitAcknowledgement(ctx, acked); err != nil {
+		if err := h.awaitAcknowledgement(ctx, acked); err != nil {
 			return "", err
 		}
 	}
 	if witness != nil {
-		if err := x.awaitReplay(ctx, witness, nodes[0]); err != nil {
+		if err := h.awaitReplay(ctx, witness, nodes[0]); err != nil {
 			return "", err
 		}
 	}
@@ -184,31 +189,32 @@ func (x *run) killAndRestart(ctx context.Context, r *rand.Rand, nodes ...*node) 
 		return "", err
 	}
 	for _, n := range nodes {
-		if err := x.cluster.spawn(n); err != nil {
+		if err := h.cluster.spawn(n); err != nil {
 			return "", err
 		}
 	}
 	return fmt.Sprintf("processes %s → %s", before, processIDs(nodes)), nil
 }
 
-// awaitAcknowledgement waits until the cluster acknowledges a write that began after the call of
-// history.nextAck from which the channel comes. It records how long that took.
-func (x *run) awaitAcknowledgement(ctx context.Context, acked <-chan time.Duration) error {
+// awaitAcknowledgement waits for a channel from history.nextAck, and so until the cluster
+// acknowledges a new write. It records how long that took.
+func (h *harness) awaitAcknowledgement(ctx context.Context, acked <-chan time.Duration) error {
 	select {
 	case d := <-acked:
-		x.recordOutage(d)
-		if d > servedLimit {
-			x.violate(promiseLive, "no new call was acknowledged for %v, the limit is %v", d.Round(time.Millisecond), servedLimit)
+		h.recordOutage(d)
+		if d > maxOutage {
+			h.violate(promiseLive, "no new call was acknowledged for %v, the limit is %v", d.Round(time.Millisecond), maxOutage)
 		}
 		return nil
-	case <-time.After(healthLimit):
-		x.violate(promiseLive, "no call was acknowledged for %v, although a majority of the nodes was running", healthLimit)
+	case <-time.After(healthTimeout):
+		h.violate(promiseLive, "no call was acknowledged for %v, although a majority of the nodes was running", healthTimeout)
 		return errors.New("no call was acknowledged")
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
 }
 
+// processIDs describes nodes with their process IDs, as in "n1:4711,n2:4712".
 func processIDs(nodes []*node) string {
 	var s []string
 	for _, n := range nodes {
@@ -218,10 +224,10 @@ func processIDs(nodes []*node) string {
 }
 
 // killContext kills a random child process in which a node runs cells.
-func killContext(ctx context.Context, x *run, r *rand.Rand) (string, error) {
+func killContext(ctx context.Context, h *harness, r *rand.Rand) (string, error) {
 	var victim int
-	err := x.waitUntil(ctx, "a child process runs", func() bool {
-		live := x.cluster.running()
+	err := h.waitUntil(ctx, "a child process runs", func() bool {
+		live := h.cluster.running()
 		n := live[r.IntN(len(live))]
 		if all := childProcesses(n.proc.pid()); len(all) > 0 {
 			victim = all[r.IntN(len(all))]
@@ -231,111 +237,109 @@ func killContext(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if err := syscall.Kill(victim, syscall.SIGKILL); err != nil && !errors.Is(err, syscall.ESRCH) {
+	if err := signalProcess(victim, syscall.SIGKILL); err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("killed process %d", victim), x.waitUntil(ctx, "the child process ends", func() bool {
-		s, err := readProcessStat(victim)
-		return err != nil || s.state == 'Z' // it is gone, or a zombie
-	})
+	return fmt.Sprintf("killed process %d", victim), h.waitUntil(ctx, "the child process ends", func() bool { return processIsGone(victim) })
 }
 
-func killNode(ctx context.Context, x *run, r *rand.Rand) (string, error) {
-	n, err := x.cluster.follower(ctx, r.IntN)
+func killNode(ctx context.Context, h *harness, r *rand.Rand) (string, error) {
+	n, err := h.cluster.follower(ctx, r.IntN)
 	if err != nil {
 		return "", err
 	}
-	return x.killAndRestart(ctx, r, n)
+	return h.killAndRestart(ctx, r, n)
 }
 
-func killLeader(ctx context.Context, x *run, r *rand.Rand) (string, error) {
-	n, err := x.awaitLeader(ctx)
+func killLeader(ctx context.Context, h *harness, r *rand.Rand) (string, error) {
+	n, err := h.awaitLeader(ctx)
 	if err != nil {
 		return "", err
 	}
-	return x.killAndRestart(ctx, r, n)
+	return h.killAndRestart(ctx, r, n)
 }
 
-func killMajority(ctx context.Context, x *run, r *rand.Rand) (string, error) {
-	all := x.cluster.members()
-	r.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
-	return x.killAndRestart(ctx, r, all[:len(all)/2+1]...)
+func killMajority(ctx context.Context, h *harness, r *rand.Rand) (string, error) {
+	all := h.cluster.members()
+	shuffle(r, all)
+	return h.killAndRestart(ctx, r, all[:len(all)/2+1]...)
 }
 
-func killAll(ctx context.Context, x *run, r *rand.Rand) (string, error) {
-	return x.killAndRestart(ctx, r, x.cluster.members()...)
+func killAll(ctx context.Context, h *harness, r *rand.Rand) (string, error) {
+	return h.killAndRestart(ctx, r, h.cluster.members()...)
 }
 
 // killBusy gives one long task and several short ones of the same namespace to a node, and
 // kills the node. Only the task that ran may have the lost worker as a cause.
-func killBusy(ctx context.Context, x *run, r *rand.Rand) (string, error) {
-	cl := x.load.clients[0]
-	name := fmt.Sprintf("blame-%d", x.lastNumber.Add(1))
+func killBusy(ctx context.Context, h *harness, r *rand.Rand) (string, error) {
+	client := h.client()
+	name := fmt.Sprintf("blame-%d", h.lastNumber.Add(1))
 	// Short tasks come first, because farm assigns the later tasks of a namespace in advance
 	// only if its tasks have been short.
-	for range 150 {
-		if _, err := cl.Submit(ctx, x.load.withEngine(tasks.Task{Namespace: name + "-warm", Source: "1"})); err != nil {
+	const warmUpTasks, waitingTasks = 150, 8
+	for range warmUpTasks {
+		if _, err := client.Submit(ctx, h.load.withEngine(tasks.Task{Namespace: name + "-warm", Source: "1"})); err != nil {
 			return "", err
 		}
 	}
-	if _, err := cl.Run(ctx, x.load.withEngine(tasks.Task{Namespace: name + "-warm", Source: "1"})); err != nil {
+	if _, err := client.Run(ctx, h.load.withEngine(tasks.Task{Namespace: name + "-warm", Source: "1"})); err != nil {
 		return "", err
 	}
-	head, err := cl.Submit(ctx, x.load.withEngine(tasks.Task{Namespace: name, Source: "import \"time\"\ntime.Sleep(2 * time.Second)\nk := 1\nk"}))
+	longTask, err := client.Submit(ctx, h.load.withEngine(tasks.Task{Namespace: name, Source: "import \"time\"\ntime.Sleep(2 * time.Second)\nk := 1\nk"}))
 	if err != nil {
 		return "", err
 	}
 	var waiting []*tasks.Submitted
-	for range 8 {
-		h, err := cl.Submit(ctx, x.load.withEngine(tasks.Task{Namespace: name, Source: "k"}))
+	for range waitingTasks {
+		task, err := client.Submit(ctx, h.load.withEngine(tasks.Task{Namespace: name, Source: "k"}))
 		if err != nil {
 			return "", err
 		}
-		waiting = append(waiting, h)
+		waiting = append(waiting, task)
 	}
-	victim, err := x.followerRunning(ctx, head)
+	victim, err := h.followerRunning(ctx, longTask)
 	if err != nil {
 		return "", err
 	}
-	evidence, err := x.killAndRestart(ctx, r, victim)
+	evidence, err := h.killAndRestart(ctx, r, victim)
 	if err != nil {
 		return "", err
 	}
-	i, err := head.Wait(ctx)
+	info, err := longTask.Wait(ctx)
 	if err != nil {
 		return "", err
 	}
-	if len(i.Causes) != 1 || i.Attempt < 2 {
-		x.violate(promiseBlame, "the task that ran on the killed node %s must run again with one cause, but has attempt %d and causes %q", victim.id, i.Attempt, i.Causes)
+	if len(info.Causes) != 1 || info.Attempt < 2 {
+		h.violate(promiseBlame, "the task that ran on the killed node %s must run again with one cause, but has attempt %d and causes %q", victim.id, info.Attempt, info.Causes)
 	}
-	ahead := 0
-	for _, h := range waiting {
-		i, err := h.Wait(ctx)
+	assignedAhead := 0 // tasks that the victim had received, and that were assigned again
+	for _, task := range waiting {
+		info, err := task.Wait(ctx)
 		if err != nil {
 			return "", err
 		}
-		if len(i.Causes) > 0 {
-			x.violate(promiseBlame, "a task that had not started on the killed node %s has causes: %q", victim.id, i.Causes)
+		if len(info.Causes) > 0 {
+			h.violate(promiseBlame, "a task that had not started on the killed node %s has causes: %q", victim.id, info.Causes)
 		}
-		if i.Attempt > 1 {
-			ahead++
+		if info.Attempt > 1 {
+			assignedAhead++
 		}
 	}
-	return fmt.Sprintf("%s; the node had %d more tasks that had not started", evidence, ahead), nil
+	return fmt.Sprintf("%s; the node had %d more tasks that had not started", evidence, assignedAhead), nil
 }
 
 // followerRunning waits until a task runs, and returns the node that runs it. It makes sure
 // that the node is not the leader: if the leader dies, the information about started attempts
 // is lost.
-func (x *run) followerRunning(ctx context.Context, h *tasks.Submitted) (n *node, err error) {
-	err = x.waitUntil(ctx, "the task runs", func() bool {
-		i, err := h.Get(ctx)
-		if err != nil || i.State != tasks.Running {
+func (h *harness) followerRunning(ctx context.Context, task *tasks.Submitted) (n *node, err error) {
+	err = h.waitUntil(ctx, "the task runs", func() bool {
+		info, err := task.Get(ctx)
+		if err != nil || info.State != tasks.Running {
 			return false
 		}
-		for _, m := range x.cluster.members() {
-			if m.id == i.Worker {
-				n = m
+		for _, member := range h.cluster.members() {
+			if member.id == info.Worker {
+				n = member
 			}
 		}
 		return n != nil
@@ -343,11 +347,12 @@ func (x *run) followerRunning(ctx context.Context, h *tasks.Submitted) (n *node,
 	if err != nil {
 		return nil, err
 	}
-	for range 20 {
-		if x.cluster.leader(ctx) != n {
+	const maxTransfers = 20
+	for range maxTransfers {
+		if h.cluster.leader(ctx) != n {
 			break
 		}
-		if err := x.handOver(ctx); err != nil {
+		if err := h.transferLeadership(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -358,62 +363,69 @@ func (x *run) followerRunning(ctx context.Context, h *tasks.Submitted) (n *node,
 // ---- networks ----
 
 // linksOf returns the links from a node to all others, and those from the others to it.
-func (x *run) linksOf(n *node) (from, to []link) {
-	for _, o := range x.cluster.members() {
-		if o != n {
-			from, to = append(from, link{n.id, o.id}), append(to, link{o.id, n.id})
+func (h *harness) linksOf(n *node) (outgoing, incoming []link) {
+	for _, other := range h.cluster.members() {
+		if other != n {
+			outgoing = append(outgoing, link{from: n.id, to: other.id})
+			incoming = append(incoming, link{from: other.id, to: n.id})
 		}
 	}
-	return from, to
+	return outgoing, incoming
 }
 
 // cutUntilDeposed cuts links of the leader until another node leads, and then for a random time.
-func (x *run) cutUntilDeposed(ctx context.Context, r *rand.Rand, links func(n *node) []link) (string, error) {
-	n, err := x.awaitLeader(ctx)
+func (h *harness) cutUntilDeposed(ctx context.Context, r *rand.Rand, links func(leader *node) []link) (string, error) {
+	leader, err := h.awaitLeader(ctx)
 	if err != nil {
 		return "", err
 	}
-	acked := x.history.nextAck()
-	x.cluster.net.set(rule{cut: true}, links(n)...)
-	defer x.cluster.net.heal()
-	var now *node
-	err = x.waitUntil(ctx, "another node leads", func() bool {
-		now = x.cluster.leader(ctx)
-		return now != nil && now != n
+	acked := h.history.nextAck()
+	h.cluster.net.setRule(linkRule{cut: true}, links(leader)...)
+	defer h.cluster.net.heal()
+	var successor *node
+	err = h.waitUntil(ctx, "another node leads", func() bool {
+		successor = h.cluster.leader(ctx)
+		return successor != nil && successor != leader
 	})
 	if err != nil {
 		return "", err
 	}
-	if err := x.awaitAcknowledgement(ctx, acked); err != nil {
+	if err := h.awaitAcknowledgement(ctx, acked); err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("leader %s → %s", n.id, now.id), sleep(ctx, time.Duration(r.IntN(2000))*time.Millisecond)
+	return fmt.Sprintf("leader %s → %s", leader.id, successor.id), sleep(ctx, time.Duration(r.IntN(2000))*time.Millisecond)
 }
 
-func partitionLeader(ctx context.Context, x *run, r *rand.Rand) (string, error) {
-	return x.cutUntilDeposed(ctx, r, func(n *node) []link {
-		from, to := x.linksOf(n)
+func partitionLeader(ctx context.Context, h *harness, r *rand.Rand) (string, error) {
+	return h.cutUntilDeposed(ctx, r, func(n *node) []link {
+		from, to := h.linksOf(n)
 		return append(from, to...)
 	})
 }
 
-func deafLeader(ctx context.Context, x *run, r *rand.Rand) (string, error) {
-	return x.cutUntilDeposed(ctx, r, func(n *node) []link { _, to := x.linksOf(n); return to })
+func deafLeader(ctx context.Context, h *harness, r *rand.Rand) (string, error) {
+	return h.cutUntilDeposed(ctx, r, func(n *node) []link {
+		_, incoming := h.linksOf(n)
+		return incoming
+	})
 }
 
-func muteLeader(ctx context.Context, x *run, r *rand.Rand) (string, error) {
-	return x.cutUntilDeposed(ctx, r, func(n *node) []link { from, _ := x.linksOf(n); return from })
+func muteLeader(ctx context.Context, h *harness, r *rand.Rand) (string, error) {
+	return h.cutUntilDeposed(ctx, r, func(n *node) []link {
+		outgoing, _ := h.linksOf(n)
+		return outgoing
+	})
 }
 
-func partitionNode(ctx context.Context, x *run, r *rand.Rand) (string, error) {
-	n, err := x.cluster.follower(ctx, r.IntN)
+func partitionNode(ctx context.Context, h *harness, r *rand.Rand) (string, error) {
+	n, err := h.cluster.follower(ctx, r.IntN)
 	if err != nil {
 		return "", err
 	}
-	from, to := x.linksOf(n)
-	x.cluster.net.set(rule{cut: true}, append(from, to...)...)
-	defer x.cluster.net.heal()
-	was, err := x.awaitIsolated(ctx, n)
+	from, to := h.linksOf(n)
+	h.cluster.net.setRule(linkRule{cut: true}, append(from, to...)...)
+	defer h.cluster.net.heal()
+	before, err := h.awaitIsolated(ctx, n)
 	if err != nil {
 		return "", err
 	}
@@ -422,63 +434,62 @@ func partitionNode(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 	if err := sleep(ctx, 3500*time.Millisecond); err != nil {
 		return "", err
 	}
-	l, err := x.awaitLeader(ctx)
+	leader, err := h.awaitLeader(ctx)
 	if err != nil {
 		return "", err
 	}
-	is, err1 := x.cluster.info(ctx, n)
-	others, err2 := x.cluster.info(ctx, l)
+	after, err1 := h.cluster.info(ctx, n)
+	leaderInfo, err2 := h.cluster.info(ctx, leader)
 	if err := errors.Join(err1, err2); err != nil {
 		return "", err
 	}
-	if is.Applied != was.Applied || others.Applied <= is.Applied {
-		return "", fmt.Errorf("%s must not apply entries without a connection, but went from entry %d to %d; the leader is at %d", n.id, was.Applied, is.Applied, others.Applied)
+	if after.Applied != before.Applied || leaderInfo.Applied <= after.Applied {
+		return "", fmt.Errorf("%s must not apply entries without a connection, but went from entry %d to %d; the leader is at %d", n.id, before.Applied, after.Applied, leaderInfo.Applied)
 	}
-	return fmt.Sprintf("%s stayed at entry %d, the leader is at %d", n.id, is.Applied, others.Applied), nil
+	return fmt.Sprintf("%s stayed at entry %d, the leader is at %d", n.id, after.Applied, leaderInfo.Applied), nil
 }
 
 // awaitIsolated waits until a node without connections has applied all entries that it received
 // before the cut, and returns its state. On a busy machine this takes a while.
-func (x *run) awaitIsolated(ctx context.Context, n *node) (is *api.NodeInfo, err error) {
-	limited, cancel := context.WithTimeout(ctx, healthLimit)
+func (h *harness) awaitIsolated(ctx context.Context, n *node) (after *api.NodeInfo, err error) {
+	limited, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
 	err = poll(limited, func() (bool, error) {
-		was, err := x.cluster.info(ctx, n)
+		before, err := h.cluster.info(ctx, n)
 		if err != nil {
 			return false, err
 		}
 		if err := sleep(ctx, time.Second); err != nil {
 			return false, err
 		}
-		is, err = x.cluster.info(ctx, n)
-		return err == nil && is.Applied == was.Applied, err
+		after, err = h.cluster.info(ctx, n)
+		return err == nil && after.Applied == before.Applied, err
 	})
-	return is, err
+	return after, err
 }
 
-func partitionClient(ctx context.Context, x *run, r *rand.Rand) (string, error) {
-	all := x.cluster.running()
+func partitionClient(ctx context.Context, h *harness, r *rand.Rand) (string, error) {
+	all := h.cluster.running()
 	n := all[r.IntN(len(all))]
-	bad := rule{cut: r.IntN(2) == 0}
-	bad.refuse = !bad.cut
-	x.cluster.net.set(bad, link{client, n.id}, link{n.id, client})
-	defer x.cluster.net.heal()
-	if x.reachable(ctx, x.cluster.net.proxyAddr(n.host, apiPort)) {
+	rule := cutOrRefuse(r)
+	h.cluster.net.setRule(rule, link{clientEndpoint, n.id}, link{n.id, clientEndpoint})
+	defer h.cluster.net.heal()
+	if h.reachable(ctx, h.cluster.net.proxyAddr(n.host, apiPort)) {
 		return "", fmt.Errorf("%s still answers clients", n.id)
 	}
-	if _, err := x.cluster.info(ctx, n); err != nil {
+	if _, err := h.cluster.info(ctx, n); err != nil { // the node itself must still run
 		return "", err
 	}
-	acked := x.history.nextAck()
-	if err := x.awaitAcknowledgement(ctx, acked); err != nil {
+	acked := h.history.nextAck()
+	if err := h.awaitAcknowledgement(ctx, acked); err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("clients could not connect to %s (connections refused: %v)", n.id, bad.refuse), sleep(ctx, time.Duration(1000+r.IntN(2000))*time.Millisecond)
+	return fmt.Sprintf("clients could not connect to %s (connections refused: %v)", n.id, rule.refuse), sleep(ctx, time.Duration(1000+r.IntN(2000))*time.Millisecond)
 }
 
 // reachable reports whether a node answers a client at addr.
-func (x *run) reachable(ctx context.Context, addr string) bool {
-	conn, err := credential.Dial(addr, x.cluster.token.Handshake)
+func (h *harness) reachable(ctx context.Context, addr string) bool {
+	conn, err := credential.Dial(addr, h.cluster.token.Handshake)
 	if err != nil {
 		return false
 	}
@@ -490,10 +501,10 @@ func (x *run) reachable(ctx context.Context, addr string) bool {
 }
 
 // allLinks returns all links between nodes, and between nodes and clients.
-func (x *run) allLinks() []link {
+func (h *harness) allLinks() []link {
 	var out []link
-	ends := []string{client}
-	for _, n := range x.cluster.members() {
+	ends := []string{clientEndpoint}
+	for _, n := range h.cluster.members() {
 		ends = append(ends, n.id)
 	}
 	for _, a := range ends {
@@ -506,54 +517,54 @@ func (x *run) allLinks() []link {
 	return out
 }
 
-func slowLinks(ctx context.Context, x *run, r *rand.Rand) (string, error) {
-	bad := rule{delay: time.Duration(10+r.IntN(40)) * time.Millisecond, jitter: 60 * time.Millisecond, rate: 2 << 20}
-	x.cluster.net.set(bad, x.allLinks()...)
-	defer x.cluster.net.heal()
-	n := x.cluster.running()[0]
-	conn, err := credential.Dial(x.cluster.net.proxyAddr(n.host, apiPort), x.cluster.token.Handshake)
+func slowLinks(ctx context.Context, h *harness, r *rand.Rand) (string, error) {
+	rule := linkRule{delay: time.Duration(10+r.IntN(40)) * time.Millisecond, jitter: 60 * time.Millisecond, rate: 2 << 20}
+	h.cluster.net.setRule(rule, h.allLinks()...)
+	defer h.cluster.net.heal()
+	n := h.cluster.running()[0]
+	conn, err := credential.Dial(h.cluster.net.proxyAddr(n.host, apiPort), h.cluster.token.Handshake)
 	if err != nil {
 		return "", err
 	}
 	defer conn.Close()
 	begun := time.Now()
-	ask, cancel := context.WithTimeout(ctx, healthLimit)
+	ask, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
 	if _, err := api.NewPeersClient(conn).Info(ask, &api.InfoRequest{}); err != nil {
 		return "", err
 	}
 	took := time.Since(begun)
-	if took < 2*bad.delay {
-		return "", fmt.Errorf("an answer took only %v, although the links have a delay of %v", took, bad.delay)
+	if took < 2*rule.delay { // the request and the answer are both delayed
+		return "", fmt.Errorf("an answer took only %v, although the links have a delay of %v", took, rule.delay)
 	}
 	return fmt.Sprintf("an answer took %v", took.Round(time.Millisecond)), sleep(ctx, 3*time.Second)
 }
 
-func lossyLinks(ctx context.Context, x *run, r *rand.Rand) (string, error) {
-	stalls, resets := x.cluster.net.stalls.Load(), x.cluster.net.resets.Load()
-	x.cluster.net.set(rule{loss: 0.02 + 0.1*r.Float64(), reset: 0.002}, x.allLinks()...)
-	defer x.cluster.net.heal()
+func lossyLinks(ctx context.Context, h *harness, r *rand.Rand) (string, error) {
+	// The counts of delayed packets and of broken connections before the fault.
+	stalls, resets := h.cluster.net.stalls.Load(), h.cluster.net.resets.Load()
+	h.cluster.net.setRule(linkRule{loss: 0.02 + 0.1*r.Float64(), reset: 0.002}, h.allLinks()...)
+	defer h.cluster.net.heal()
 	err := sleep(ctx, 3*time.Second)
 	if err == nil {
-		err = x.waitUntil(ctx, "some data is lost and a connection breaks", func() bool {
-			// The counts of delayed data and of broken connections.
-			return x.cluster.net.stalls.Load() > stalls && x.cluster.net.resets.Load() > resets
+		err = h.waitUntil(ctx, "some data is lost and a connection breaks", func() bool {
+			return h.cluster.net.stalls.Load() > stalls && h.cluster.net.resets.Load() > resets
 		})
 	}
-	return fmt.Sprintf("%d chunks were delayed, %d connections broke", x.cluster.net.stalls.Load()-stalls, x.cluster.net.resets.Load()-resets), err
+	return fmt.Sprintf("%d chunks were delayed, %d connections broke", h.cluster.net.stalls.Load()-stalls, h.cluster.net.resets.Load()-resets), err
 }
 
 // ---- leaders and members ----
 
-// handOver asks the leader to hand over leadership, and waits until a node leads in a later
-// term. That can be the same node, because the chosen successor can lose its election. If the
+// transferLeadership asks the leader to hand over leadership, and waits until a node leads in a
+// later term. That can be the same node, because the chosen successor can lose its election. If the
 // node is no longer the leader when it is asked, any new leader is sufficient.
-func (x *run) handOver(ctx context.Context) error {
-	n, err := x.awaitLeader(ctx)
+func (h *harness) transferLeadership(ctx context.Context) error {
+	n, err := h.awaitLeader(ctx)
 	if err != nil {
 		return err
 	}
-	before, err := x.cluster.info(ctx, n)
+	before, err := h.cluster.info(ctx, n)
 	if err != nil {
 		return err
 	}
@@ -563,100 +574,101 @@ func (x *run) handOver(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if reply.Error != nil && reply.Error.Code != api.Code_NOT_LEADER {
-		return fmt.Errorf("hand over: %s", reply.Error.Message)
-	}
 	if reply.Error != nil {
-		_, err := x.awaitLeader(ctx)
+		if reply.Error.Code != api.Code_NOT_LEADER {
+			return fmt.Errorf("hand over: %s", reply.Error.Message)
+		}
+		_, err := h.awaitLeader(ctx)
 		return err
 	}
-	return x.waitUntil(ctx, "a node leads in a later term", func() bool {
-		l := x.cluster.leader(ctx)
-		if l == nil {
+	return h.waitUntil(ctx, "a node leads in a later term", func() bool {
+		leader := h.cluster.leader(ctx)
+		if leader == nil {
 			return false
 		}
-		i, err := x.cluster.info(ctx, l)
-		return err == nil && i.Term > before.Term
+		info, err := h.cluster.info(ctx, leader)
+		return err == nil && info.Term > before.Term
 	})
 }
 
-func handOver(ctx context.Context, x *run, r *rand.Rand) (string, error) {
-	n, err := x.awaitLeader(ctx)
+// handOver transfers the leadership five times. The leader must change at least once.
+func handOver(ctx context.Context, h *harness, r *rand.Rand) (string, error) {
+	n, err := h.awaitLeader(ctx)
 	if err != nil {
 		return "", err
 	}
-	way, moves := n.id, 0
+	leaders, moves := n.id, 0
 	for range 5 {
-		acked := x.history.nextAck()
-		if err := x.handOver(ctx); err != nil {
+		acked := h.history.nextAck()
+		if err := h.transferLeadership(ctx); err != nil {
 			return "", err
 		}
-		if err := x.awaitAcknowledgement(ctx, acked); err != nil {
+		if err := h.awaitAcknowledgement(ctx, acked); err != nil {
 			return "", err
 		}
-		was := n
-		if n, err = x.awaitLeader(ctx); err != nil {
+		previous := n
+		if n, err = h.awaitLeader(ctx); err != nil {
 			return "", err
 		}
-		way += " → " + n.id
-		if n != was {
+		leaders += " → " + n.id
+		if n != previous {
 			moves++
 		}
 	}
 	if moves == 0 {
-		return "", fmt.Errorf("the same node led again after each of five handovers: %s", way)
+		return "", fmt.Errorf("the same node led again after each of five handovers: %s", leaders)
 	}
-	return way, nil
+	return leaders, nil
 }
 
-// stop stops a node with SIGTERM and checks its exit code.
-func (x *run) stop(ctx context.Context, n *node) error {
-	if err := n.proc.terminate(syscall.SIGTERM, stopLimit); err != nil {
+// stopNode stops a node with SIGTERM and checks its exit code.
+func (h *harness) stopNode(ctx context.Context, n *node) error {
+	if err := n.proc.terminate(syscall.SIGTERM, stopTimeout); err != nil {
 		return err
 	}
 	if code, sig := n.proc.exitStatus(); code != 0 {
-		return fmt.Errorf("%s must stop with exit code 0, but ended with code %d, signal %v%s", n.id, code, sig, x.cluster.logTail(n))
+		return fmt.Errorf("%s must stop with exit code 0, but ended with code %d, signal %v%s", n.id, code, sig, h.cluster.logTail(n))
 	}
 	return nil
 }
 
-func stopLeader(ctx context.Context, x *run, r *rand.Rand) (string, error) {
-	n, err := x.awaitLeader(ctx)
+func stopLeader(ctx context.Context, h *harness, r *rand.Rand) (string, error) {
+	n, err := h.awaitLeader(ctx)
 	if err != nil {
 		return "", err
 	}
 	pid := n.proc.pid()
-	acked := x.history.nextAck()
-	if err := x.stop(ctx, n); err != nil {
+	acked := h.history.nextAck()
+	if err := h.stopNode(ctx, n); err != nil {
 		return "", err
 	}
-	if err := x.awaitAcknowledgement(ctx, acked); err != nil {
+	if err := h.awaitAcknowledgement(ctx, acked); err != nil {
 		return "", err
 	}
-	if err := x.cluster.spawn(n); err != nil {
+	if err := h.cluster.spawn(n); err != nil {
 		return "", err
 	}
 	return fmt.Sprintf("%s: process %d → %d", n.id, pid, n.proc.pid()), nil
 }
 
-func rollingRestart(ctx context.Context, x *run, r *rand.Rand) (string, error) {
-	before := processIDs(x.cluster.members())
-	if err := x.restartInTurn(ctx, x.cluster.members()); err != nil {
+func rollingRestart(ctx context.Context, h *harness, r *rand.Rand) (string, error) {
+	before := processIDs(h.cluster.members())
+	if err := h.restartInTurn(ctx, h.cluster.members()); err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("processes %s → %s", before, processIDs(x.cluster.members())), nil
+	return fmt.Sprintf("processes %s → %s", before, processIDs(h.cluster.members())), nil
 }
 
 // restartInTurn restarts one node after the other with additional environment variables.
-func (x *run) restartInTurn(ctx context.Context, nodes []*node, env ...string) error {
+func (h *harness) restartInTurn(ctx context.Context, nodes []*node, env ...string) error {
 	for _, n := range nodes {
-		if err := x.stop(ctx, n); err != nil {
+		if err := h.stopNode(ctx, n); err != nil {
 			return err
 		}
-		if err := x.cluster.spawn(n, env...); err != nil {
+		if err := h.cluster.spawn(n, env...); err != nil {
 			return err
 		}
-		if err := x.cluster.awaitHealthy(ctx); err != nil {
+		if err := h.cluster.awaitHealthy(ctx); err != nil {
 			return err
 		}
 	}
@@ -664,11 +676,11 @@ func (x *run) restartInTurn(ctx context.Context, nodes []*node, env ...string) e
 }
 
 // addNode adds an empty node. It removes one instead if the cluster is large already.
-func addNode(ctx context.Context, x *run, r *rand.Rand) (string, error) {
-	if len(x.cluster.members()) > 5 {
-		return removeNode(ctx, x, r)
+func addNode(ctx context.Context, h *harness, r *rand.Rand) (string, error) {
+	if len(h.cluster.members()) > 5 {
+		return removeNode(ctx, h, r)
 	}
-	n, err := x.cluster.addMember()
+	n, err := h.cluster.addMember()
 	if err != nil {
 		return "", err
 	}
@@ -678,89 +690,90 @@ func addNode(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 // addAndKill adds a node whose log hangs at its first write, so that it receives no entries.
 // Then it kills another node. The new node does not vote yet, so the cluster must continue.
 // In a large cluster it removes a node instead.
-func addAndKill(ctx context.Context, x *run, r *rand.Rand) (string, error) {
-	old := x.cluster.members()
+func addAndKill(ctx context.Context, h *harness, r *rand.Rand) (string, error) {
+	old := h.cluster.members()
 	if len(old) > 4 {
-		return removeNode(ctx, x, r)
+		return removeNode(ctx, h, r)
 	}
-	n, err := x.cluster.newNode()
+	n, err := h.cluster.newNode()
 	if err != nil {
 		return "", err
 	}
-	if err := os.WriteFile(x.cluster.stallPath(n), nil, 0o600); err != nil {
+	if err := os.WriteFile(h.cluster.stallPath(n), nil, 0o600); err != nil {
 		return "", err
 	}
-	if err := x.cluster.startMember(n); err != nil {
+	if err := h.cluster.startMember(n); err != nil {
 		return "", err
 	}
-	if err := x.awaitMember(ctx, n); err != nil {
+	if err := h.awaitMember(ctx, n); err != nil {
 		return "", err
 	}
-	evidence, err := x.killAndRestart(ctx, r, old[r.IntN(len(old))])
+	evidence, err := h.killAndRestart(ctx, r, old[r.IntN(len(old))])
 	if err != nil {
 		return "", err
 	}
-	code, _, err := x.cluster.awaitExit(ctx, n, healthLimit)
-	if err := errors.Join(err, os.Remove(x.cluster.stallPath(n))); err != nil {
+	code, _, err := h.cluster.awaitExit(ctx, n, healthTimeout)
+	if err := errors.Join(err, os.Remove(h.cluster.stallPath(n))); err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("%s joined, received no entries and ended with exit code %d; %s", n.id, code, evidence), x.cluster.spawn(n)
+	return fmt.Sprintf("%s joined, received no entries and ended with exit code %d; %s", n.id, code, evidence), h.cluster.spawn(n)
 }
 
 // awaitMember waits until a node is a member.
-func (x *run) awaitMember(ctx context.Context, n *node) error {
-	return x.waitUntil(ctx, n.id+" is a member", func() bool {
-		l := x.cluster.leader(ctx)
-		if l == nil {
+func (h *harness) awaitMember(ctx context.Context, n *node) error {
+	return h.waitUntil(ctx, n.id+" is a member", func() bool {
+		leader := h.cluster.leader(ctx)
+		if leader == nil {
 			return false
 		}
-		s, err := x.cluster.status(ctx, l)
-		return err == nil && slices.ContainsFunc(s.Nodes, func(i *api.NodeInfo) bool { return i.Id == n.id })
+		s, err := h.cluster.status(ctx, leader)
+		return err == nil && slices.ContainsFunc(s.Nodes, func(info *api.NodeInfo) bool { return info.Id == n.id })
 	})
 }
 
-func removeNode(ctx context.Context, x *run, r *rand.Rand) (string, error) {
-	all := x.cluster.members()
+// removeNode removes a random member. It first adds a node if fewer than three would be left.
+func removeNode(ctx context.Context, h *harness, r *rand.Rand) (string, error) {
+	all := h.cluster.members()
 	if len(all) <= 3 {
-		if _, err := addNode(ctx, x, r); err != nil {
+		if _, err := addNode(ctx, h, r); err != nil {
 			return "", err
 		}
 	}
 	n := all[r.IntN(len(all))]
-	acked := x.history.nextAck()
-	led := x.cluster.leader(ctx) == n
-	if err := x.cluster.removeMember(ctx, n); err != nil {
+	acked := h.history.nextAck()
+	wasLeader := h.cluster.leader(ctx) == n
+	if err := h.cluster.removeMember(ctx, n); err != nil {
 		return "", err
 	}
-	if err := x.awaitAcknowledgement(ctx, acked); err != nil {
+	if err := h.awaitAcknowledgement(ctx, acked); err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("removed %s (it was the leader: %v)", n.id, led), n.proc.terminate(syscall.SIGKILL, stopLimit)
+	return fmt.Sprintf("removed %s (it was the leader: %v)", n.id, wasLeader), n.proc.terminate(syscall.SIGKILL, stopTimeout)
 }
 
-func replaceNode(ctx context.Context, x *run, r *rand.Rand) (string, error) {
-	all := x.cluster.members()
-	n := all[r.IntN(len(all))]
-	if err := x.kill(n); err != nil {
+func replaceNode(ctx context.Context, h *harness, r *rand.Rand) (string, error) {
+	n := h.cluster.randomMember(r)
+	if err := h.kill(n); err != nil {
 		return "", err
 	}
-	return x.replace(ctx, n)
+	return h.replaceStoppedNode(ctx, n)
 }
 
-// replace removes a stopped node from the cluster, deletes its data, and adds an empty node.
-func (x *run) replace(ctx context.Context, n *node) (string, error) {
-	if err := x.cluster.removeMember(ctx, n); err != nil {
+// replaceStoppedNode removes a stopped node from the cluster, deletes its data, and adds an empty
+// node.
+func (h *harness) replaceStoppedNode(ctx context.Context, n *node) (string, error) {
+	if err := h.cluster.removeMember(ctx, n); err != nil {
 		return "", err
 	}
 	// The folder of a small disk is a mount point, which cannot be removed.
 	if err := os.RemoveAll(n.dir); err != nil && !n.smallDisk {
 		return "", err
 	}
-	m, err := x.cluster.addMember()
+	replacement, err := h.cluster.addMember()
 	if err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("%s replaces %s", m.id, n.id), nil
+	return fmt.Sprintf("%s replaces %s", replacement.id, n.id), nil
 }
 
 // clientRefresh is the time after which all clients know a new member. They ask every second.
@@ -768,25 +781,25 @@ const clientRefresh = 2 * time.Second
 
 // leaveOldest adds nodes to a farm that began with data of the oldest format, and then removes the
 // original node.
-func leaveOldest(ctx context.Context, x *run, r *rand.Rand) (string, error) {
-	for len(x.cluster.members()) < 3 {
-		if _, err := x.cluster.addMember(); err != nil {
+func leaveOldest(ctx context.Context, h *harness, r *rand.Rand) (string, error) {
+	for len(h.cluster.members()) < 3 {
+		if _, err := h.cluster.addMember(); err != nil {
 			return "", err
 		}
-		if err := x.cluster.awaitHealthy(ctx); err != nil { // so that the new node votes
+		if err := h.cluster.awaitHealthy(ctx); err != nil { // so that the new node votes
 			return "", err
 		}
 		if err := sleep(ctx, clientRefresh); err != nil {
 			return "", err
 		}
 	}
-	n := x.cluster.members()[0]
-	if err := x.kill(n); err != nil {
+	n := h.cluster.members()[0]
+	if err := h.kill(n); err != nil {
 		return "", err
 	}
-	if err := x.cluster.removeMember(ctx, n); err != nil {
+	if err := h.cluster.removeMember(ctx, n); err != nil {
 		return "", err
 	}
-	_, err := x.cluster.addMember()
-	return fmt.Sprintf("removed the old node %s; %d others have its state", n.id, len(x.cluster.members())), err
+	_, err := h.cluster.addMember()
+	return fmt.Sprintf("removed the old node %s; %d others have its state", n.id, len(h.cluster.members())), err
 }

@@ -11,12 +11,13 @@ import (
 )
 
 // This file has the code of the two jobs of the scenario "files": a compiled program and a shell
-// script. Input N writes the first half of the file N.out, waits at the gate of its phase, and
-// writes the rest. The file ends with a line that has N and a number that differs for each attempt.
-// That line is also the result.
+// script. files.go runs them. The inputs are divided into phases, each with a gate file. Input N
+// writes the first half of the file N.out, waits at the gate of its phase, and writes the rest. The
+// file ends with a line that has N and a number that differs for each attempt. That line is also
+// the result.
 
-// fileWork describes one of these jobs.
-type fileWork struct {
+// fileJobSpec describes one of these jobs.
+type fileJobSpec struct {
 	kind   string
 	inputs int // number of inputs, unless the scenario is short
 	// prepare writes the code and the inputs into the client's folder, and returns the client's
@@ -28,13 +29,25 @@ type fileWork struct {
 	printed func(lines []string) string
 }
 
-var programWork = fileWork{kind: "program", inputs: 1_000, prepare: prepareProgram, body: inverted, printed: func(lines []string) string {
-	return fmt.Sprintf("%q\n", fmt.Sprintf("%d results, sum %d", len(lines), len(lines)*(len(lines)-1)/2))
-}}
+var programJobSpec = fileJobSpec{
+	kind:    "program",
+	inputs:  1_000,
+	prepare: prepareProgram,
+	body:    inverted,
+	printed: func(lines []string) string { // the value of the fold Add, which sums the numbers from 0
+		return fmt.Sprintf("%q\n", fmt.Sprintf("%d results, sum %d", len(lines), len(lines)*(len(lines)-1)/2))
+	},
+}
 
-var commandWork = fileWork{kind: "command", inputs: 10_000, prepare: prepareCommand, body: func(int) []byte { return []byte("begun\n") },
-	printed: func(lines []string) string { return strings.Join(lines, "") }}
+var commandJobSpec = fileJobSpec{
+	kind:    "command",
+	inputs:  10_000,
+	prepare: prepareCommand,
+	body:    func(int) []byte { return []byte("begun\n") },
+	printed: func(lines []string) string { return strings.Join(lines, "") },
+}
 
+// programSource is the source of the compiled program, which inverts the bits of its input file.
 const programSource = `package main
 
 import (
@@ -99,7 +112,8 @@ echo $1 $id >>$1.out
 echo $1 $id
 `
 
-// code fills in the placeholders of programSource or commandScript.
+// code fills in the placeholders of programSource or commandScript: JOB is the ID of the job, and
+// PHASE the number of inputs in a phase.
 func (j *fileJob) code(text string) []byte {
 	return []byte(strings.NewReplacer("JOB", j.id, "PHASE", fmt.Sprint(j.phaseInputs())).Replace(text))
 }
@@ -114,6 +128,7 @@ func inputContent(n int) []byte {
 	return b
 }
 
+// inverted returns the file of an input with all bits inverted.
 func inverted(n int) []byte {
 	b := inputContent(n)
 	for i := range b {
@@ -142,6 +157,8 @@ func prepareCommand(j *fileJob) (string, []string, error) {
 	return "run", []string{"--grid", fmt.Sprintf("n=0..%d", j.inputs-1), "--", "./step", "{n}"}, err
 }
 
+// writeFiles writes files below a folder, and creates the missing folders. Scripts become
+// executable.
 func writeFiles(dir string, files map[string][]byte) error {
 	for name, content := range files {
 		path := filepath.Join(dir, name)
@@ -162,33 +179,34 @@ func writeFiles(dir string, files map[string][]byte) error {
 // outputProblems checks the output files in a folder, and returns a text for each problem. Each
 // file must be whole. lines has the results of the job, or is nil while the job runs. With results,
 // the folder must have exactly one file for each, from the same attempt.
-func (w *fileWork) outputProblems(dir string, lines []string) (problems []string) {
+func (s *fileJobSpec) outputProblems(dir string, lines []string) (problems []string) {
+	hasEnded := lines != nil
 	entries, err := os.ReadDir(dir)
-	if err != nil && (lines != nil || !os.IsNotExist(err)) {
+	if err != nil && (hasEnded || !os.IsNotExist(err)) {
 		return []string{err.Error()}
 	}
 	found := 0
 	for _, e := range entries {
 		var n int
-		if _, err := fmt.Sscanf(e.Name(), "%d.out", &n); err != nil || lines != nil && n >= len(lines) {
-			if lines != nil { // a killed client leaves its temporary folder
+		if _, err := fmt.Sscanf(e.Name(), "%d.out", &n); err != nil || (hasEnded && n >= len(lines)) {
+			if hasEnded { // until then, the temporary folder of a killed client may be there
 				problems = append(problems, fmt.Sprintf("%s is not an output of the job", e.Name()))
 			}
 			continue
 		}
 		found++
 		content, err := os.ReadFile(filepath.Join(dir, e.Name()))
-		last, whole := bytes.CutPrefix(content, w.body(n))
+		last, whole := bytes.CutPrefix(content, s.body(n))
 		switch {
 		case err != nil:
 			problems = append(problems, err.Error())
 		case !whole || !isLineOf(n, string(last)):
 			problems = append(problems, fmt.Sprintf("%s is not whole: it has %d bytes", e.Name(), len(content)))
-		case lines != nil && string(last) != lines[n]:
+		case hasEnded && string(last) != lines[n]:
 			problems = append(problems, fmt.Sprintf("%s ends with %q, but the result %q is from another attempt", e.Name(), last, lines[n]))
 		}
 	}
-	if lines != nil && found != len(lines) {
+	if hasEnded && found != len(lines) {
 		problems = append(problems, fmt.Sprintf("%d of %d outputs have arrived", found, len(lines)))
 	}
 	return problems

@@ -29,10 +29,10 @@ func TestFileChecksFindFaults(t *testing.T) {
 		if err := writeFiles(dir, files); err != nil {
 			t.Fatal(err)
 		}
-		if got := strings.Join(commandWork.outputProblems(dir, lines), "; "); !strings.Contains(got, says) || (got == "") != (says == "") {
+		if got := strings.Join(commandJobSpec.outputProblems(dir, lines), "; "); !strings.Contains(got, says) || (got == "") != (says == "") {
 			t.Errorf("%q: got %q, want %q", change, got, says)
 		}
-		if got := leftovers(dir); len(got) != len(files) {
+		if got := taskFilesIn(dir); len(got) != len(files) {
 			t.Errorf("leftovers: %q", got)
 		}
 	}
@@ -55,7 +55,7 @@ func TestStrayProcessesAreFound(t *testing.T) {
 	if found := processesIn(dir, ""); len(found) != 1 {
 		t.Errorf("a process in a removed folder: %q", found)
 	}
-	if err := p.terminate(syscall.SIGKILL, stopLimit); err != nil || len(processesIn(dir, "")) > 0 {
+	if err := p.terminate(syscall.SIGKILL, stopTimeout); err != nil || len(processesIn(dir, "")) > 0 {
 		t.Errorf("after its end: %q, %v", processesIn(dir, ""), err)
 	}
 }

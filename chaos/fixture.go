@@ -34,20 +34,20 @@ func unpack(name, dir string) error {
 // increased the counter. These tasks are past their retention period, so only package compat, which
 // sets the clock, can check the finished tasks of a release.
 const (
-	fixtureSpace = "kept"
-	fixtureTasks = 20
+	fixtureNamespace = "kept"
+	fixtureTasks     = 20
 )
 
 // checkFixture checks that the data of the fixture is complete and usable.
-func (x *run) checkFixture(ctx context.Context) error {
-	cl := x.load.clients[0]
+func (h *harness) checkFixture(ctx context.Context) error {
+	client := h.client()
 	n := 0
-	if err := cl.Namespace(fixtureSpace).Get(ctx, "n", &n); err != nil || n != fixtureTasks {
-		x.violate(promiseDurable, "in data of the oldest format, %s.n is %d (%v), want %d", fixtureSpace, n, err, fixtureTasks)
+	if err := client.Namespace(fixtureNamespace).Get(ctx, "n", &n); err != nil || n != fixtureTasks {
+		h.violate(promiseDurable, "in data of the oldest format, %s.n is %d (%v), want %d", fixtureNamespace, n, err, fixtureTasks)
 	}
-	i, err := cl.Namespace(fixtureSpace).Exec(ctx, "twice(n)")
-	if err != nil || string(i.Value) != fmt.Sprint(2*fixtureTasks) {
-		x.violate(promiseDurable, "in data of the oldest format, twice(n) is wrong: %v (%v)", i, err)
+	info, err := client.Namespace(fixtureNamespace).Exec(ctx, "twice(n)")
+	if err != nil || string(info.Value) != fmt.Sprint(2*fixtureTasks) {
+		h.violate(promiseDurable, "in data of the oldest format, twice(n) is wrong: %v (%v)", info, err)
 	}
 	return nil
 }

@@ -39,53 +39,53 @@ type handlerInput struct {
 // Worker serves handlers or runs a client, and never returns, if the harness started this process
 // for that purpose. Otherwise it does nothing. The main function of the farm command calls it.
 func Worker() {
-	// runOrder does not return in a client process of the scenario "clients".
-	runOrder()
+	// runRequestedJob does not return in a client process of the scenario "clients".
+	runRequestedJob()
 	addrs := os.Getenv(workerVariable)
 	if addrs == "" {
 		return
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
-	if err := serve(ctx, os.Getenv(nameVariable), strings.Split(addrs, ",")); err != nil {
+	if err := serveHandlers(ctx, os.Getenv(nameVariable), strings.Split(addrs, ",")); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 	os.Exit(0)
 }
 
-// serve runs a worker until ctx ends.
-func serve(ctx context.Context, name string, addrs []string) error {
-	c, err := tasks.Options{Timeout: patience}.Dial(ctx, addrs...)
+// serveHandlers runs a worker until ctx ends.
+func serveHandlers(ctx context.Context, name string, addrs []string) error {
+	client, err := tasks.Options{Timeout: callTimeout}.Dial(ctx, addrs...)
 	if err != nil {
 		return err
 	}
-	defer c.Close()
+	defer client.Close()
 	mux := tasks.NewMux()
-	tasks.Declare[handlerInput, int](handlerName, tasks.Task{}).Handle(mux, handle)
+	tasks.Declare[handlerInput, int](handlerName, tasks.Task{}).Handle(mux, handleSquare)
 	tasks.Declare[transferOrder, []Account](transferHandler, tasks.Task{}).Handle(mux, handleTransfer)
-	return c.Serve(ctx, mux, tasks.WorkerOptions{Name: name, Slots: workerSlots, DrainTimeout: time.Second})
+	return client.Serve(ctx, mux, tasks.WorkerOptions{Name: name, Slots: workerSlots, DrainTimeout: time.Second})
 }
 
-// handle is the handler.
-func handle(ctx context.Context, o handlerInput) (int, error) {
-	if o.Snooze > 0 && tasks.FromContext(ctx).Number == 1 {
-		return 0, tasks.Snooze(o.Snooze)
+// handleSquare is the handler with the name handlerName. It returns the square of the input's N.
+func handleSquare(ctx context.Context, input handlerInput) (int, error) {
+	if input.Snooze > 0 && tasks.FromContext(ctx).Number == 1 {
+		return 0, tasks.Snooze(input.Snooze)
 	}
-	if err := sleep(ctx, o.Duration); err != nil {
+	if err := sleep(ctx, input.Duration); err != nil {
 		return 0, err
 	}
-	if o.Fail {
+	if input.Fail {
 		return 0, tasks.DoNotRetry(errAsked)
 	}
-	return o.N * o.N, nil
+	return input.N * input.N, nil
 }
 
 // ---- handler workers ----
 
 // startWorkers starts the handler workers of the scenario.
 func (c *cluster) startWorkers() error {
-	for i := range c.options.workers {
+	for i := range c.options.handlerWorkers {
 		if err := c.spawnWorker(i); err != nil {
 			return err
 		}
@@ -112,28 +112,28 @@ func (c *cluster) spawnWorker(i int) error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for len(c.workers) <= i {
-		c.workers = append(c.workers, nil)
+	for len(c.handlerWorkers) <= i {
+		c.handlerWorkers = append(c.handlerWorkers, nil)
 	}
-	c.workers[i] = p
+	c.handlerWorkers[i] = p
 	return nil
 }
 
-// worker returns the newest process of handler worker i.
-func (c *cluster) worker(i int) *childProcess {
+// handlerWorker returns the newest process of handler worker i.
+func (c *cluster) handlerWorker(i int) *childProcess {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.workers[i]
+	return c.handlerWorkers[i]
 }
 
 // killHandlerWorker kills a busy handler worker and starts it again.
-func killHandlerWorker(ctx context.Context, x *run, r *rand.Rand) (string, error) {
-	i := r.IntN(x.cluster.options.workers)
-	if err := x.awaitBusyWorker(ctx, i); err != nil {
+func killHandlerWorker(ctx context.Context, h *harness, r *rand.Rand) (string, error) {
+	i := r.IntN(h.cluster.options.handlerWorkers)
+	if err := h.awaitBusyWorker(ctx, i); err != nil {
 		return "", err
 	}
-	p := x.cluster.worker(i)
-	if err := p.terminate(syscall.SIGKILL, stopLimit); err != nil {
+	p := h.cluster.handlerWorker(i)
+	if err := p.terminate(syscall.SIGKILL, stopTimeout); err != nil {
 		return "", err
 	}
 	if _, sig := p.exitStatus(); sig != syscall.SIGKILL {
@@ -142,20 +142,20 @@ func killHandlerWorker(ctx context.Context, x *run, r *rand.Rand) (string, error
 	if err := sleep(ctx, time.Duration(r.IntN(1500))*time.Millisecond); err != nil {
 		return "", err
 	}
-	if err := x.cluster.spawnWorker(i); err != nil {
+	if err := h.cluster.spawnWorker(i); err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("%s: process %d → %d", workerName(i), p.pid(), x.cluster.worker(i).pid()), nil
+	return fmt.Sprintf("%s: process %d → %d", workerName(i), p.pid(), h.cluster.handlerWorker(i).pid()), nil
 }
 
 // awaitBusyWorker waits until a handler worker runs an attempt.
-func (x *run) awaitBusyWorker(ctx context.Context, i int) error {
-	return x.waitUntil(ctx, workerName(i)+" runs an attempt", func() bool {
-		l := x.cluster.leader(ctx)
-		if l == nil {
+func (h *harness) awaitBusyWorker(ctx context.Context, i int) error {
+	return h.waitUntil(ctx, workerName(i)+" runs an attempt", func() bool {
+		leader := h.cluster.leader(ctx)
+		if leader == nil {
 			return false
 		}
-		s, err := x.cluster.status(ctx, l)
+		s, err := h.cluster.status(ctx, leader)
 		if err != nil {
 			return false
 		}

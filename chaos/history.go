@@ -11,30 +11,30 @@ import (
 
 // The outcomes of a call.
 const (
-	answered  = "answered"  // the call returned a result
-	failed    = "failed"    // the task failed
-	submitted = "submitted" // farm acknowledged the task; its end is not known yet
-	refused   = "refused"   // farm certainly did not execute the call
-	unknown   = "unknown"   // no answer in time: farm may have executed the call, or may still do so
+	outcomeAnswered  = "answered"  // the call returned a result
+	outcomeFailed    = "failed"    // the task failed
+	outcomeSubmitted = "submitted" // farm acknowledged the task; its end is not known yet
+	outcomeRefused   = "refused"   // farm certainly did not execute the call
+	outcomeUnknown   = "unknown"   // no answer in time: farm may have executed the call, or may still do so
 )
 
 // Op is one call of a client, as the history stores it.
 type Op struct {
-	N         int           `json:"n"`
+	N         int           `json:"n"` // position in the history
 	Client    int           `json:"client"`
 	Kind      string        `json:"kind"`
 	Namespace string        `json:"namespace,omitempty"`
-	Task      string        `json:"task,omitempty"` // task ID, chosen by the client
-	Arg       int           `json:"arg,omitempty"`
+	Task      string        `json:"task,omitempty"`     // task ID, chosen by the client
+	Arg       int           `json:"arg,omitempty"`      // its meaning depends on Kind
 	Expected  int           `json:"expected,omitempty"` // value that a swap replaces
 	To        string        `json:"to,omitempty"`       // namespace that receives a payment or messages
 	Accounts  []int         `json:"accounts,omitempty"` // accounts in the ledger Namespace; a transfer goes from the first to the second
 	Seen      []Account     `json:"seen,omitempty"`     // states in which the call found Accounts
 	Sender    string        `json:"sender,omitempty"`   // ID of the task for whose messages the call waits
 	Call      time.Duration `json:"call"`               // time since the start of the run
-	Return    time.Duration `json:"return,omitempty"`
+	Return    time.Duration `json:"return,omitempty"`   // like Call, for the answer
 	Outcome   string        `json:"outcome,omitempty"`
-	Value     int           `json:"value,omitempty"`
+	Value     int           `json:"value,omitempty"`   // number in the answer
 	Failure   string        `json:"failure,omitempty"` // cause of the task's failure
 	Attempt   int           `json:"attempt,omitempty"`
 	Error     string        `json:"error,omitempty"`
@@ -43,12 +43,12 @@ type Op struct {
 
 // acked reports whether farm has acknowledged the call.
 func (o *Op) acked() bool {
-	return o.Outcome == answered || o.Outcome == failed || o.Outcome == submitted
+	return o.Outcome == outcomeAnswered || o.Outcome == outcomeFailed || o.Outcome == outcomeSubmitted
 }
 
 // ended reports whether the client knows the outcome of its task. An opAppend is answered at its
 // submission, so its client does not.
-func (o *Op) ended() bool { return o.acked() && o.Outcome != submitted && o.Kind != opAppend }
+func (o *Op) ended() bool { return o.acked() && o.Outcome != outcomeSubmitted && o.Kind != opAppend }
 
 // history stores every call of a run. It also writes each call to a file, as one line before
 // the call and one line after the answer.
@@ -58,17 +58,17 @@ type history struct {
 
 	mu         sync.Mutex
 	ops        []*Op
-	err        error
+	err        error // first error of the file
 	lastAck    time.Duration
 	longestGap time.Duration // longest time between two acknowledgements
-	acks       atomic.Int64
+	acks       atomic.Int64  // number of acknowledged calls
 	waiters    []*ackWaiter
 }
 
 // ackWaiter waits for the first acknowledged write that began after a point in time.
 type ackWaiter struct {
-	after time.Duration
-	at    chan time.Duration
+	after   time.Duration // since the start of the run
+	elapsed chan time.Duration
 }
 
 func newHistory(path string) (*history, error) {
@@ -76,44 +76,45 @@ func newHistory(path string) (*history, error) {
 	return &history{begun: time.Now(), file: f}, err
 }
 
+// now returns the time since the start of the run.
 func (h *history) now() time.Duration { return time.Since(h.begun) }
 
-// call records a call before it is sent, and returns it.
-func (h *history) call(o *Op) *Op {
+// recordCall records a call before it is sent, and returns it.
+func (h *history) recordCall(op *Op) *Op {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	o.N = len(h.ops)
-	o.Call = h.now()
-	h.ops = append(h.ops, o)
-	h.write(o)
-	return o
+	op.N = len(h.ops)
+	op.Call = h.now()
+	h.ops = append(h.ops, op)
+	h.write(op)
+	return op
 }
 
-// answer records the answer to a call. fill sets the outcome under the lock.
-func (h *history) answer(o *Op, fill func(*Op)) {
+// recordAnswer records the answer to a call. fill sets the outcome under the lock.
+func (h *history) recordAnswer(op *Op, fill func(*Op)) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	fill(o)
-	o.Return = h.now()
-	h.write(o)
-	if !o.acked() {
+	fill(op)
+	op.Return = h.now()
+	h.write(op)
+	if !op.acked() {
 		return
 	}
 	h.acks.Add(1)
-	h.longestGap = max(h.longestGap, o.Return-h.lastAck)
-	h.lastAck = o.Return
+	h.longestGap = max(h.longestGap, op.Return-h.lastAck)
+	h.lastAck = op.Return
 	h.waiters = slices.DeleteFunc(h.waiters, func(w *ackWaiter) bool {
-		// An earlier call or a read does not end the wait.
-		if o.Call < w.after || o.Kind == opRead || o.Kind == opPull || o.Kind == opPeek {
+		// An earlier call does not end the wait, and neither do these kinds of reads.
+		if op.Call < w.after || op.Kind == opRead || op.Kind == opPull || op.Kind == opPeek {
 			return false
 		}
-		w.at <- o.Return - w.after
+		w.elapsed <- op.Return - w.after
 		return true
 	})
 }
 
-func (h *history) write(o *Op) {
-	b, err := json.Marshal(o)
+func (h *history) write(op *Op) {
+	b, err := json.Marshal(op)
 	if err == nil {
 		_, err = h.file.Write(append(b, '\n'))
 	}
@@ -127,9 +128,9 @@ func (h *history) write(o *Op) {
 func (h *history) nextAck() <-chan time.Duration {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	w := &ackWaiter{after: h.now(), at: make(chan time.Duration, 1)}
+	w := &ackWaiter{after: h.now(), elapsed: make(chan time.Duration, 1)}
 	h.waiters = append(h.waiters, w)
-	return w.at
+	return w.elapsed
 }
 
 // restartGap restarts the measurement of the longest time between two acknowledgements.

@@ -12,6 +12,9 @@ import (
 	"farm/tasks"
 )
 
+// This file reads the metrics of the nodes, to prove that a loop of intervals.go uses the fast
+// path.
+
 // fastPathSeries matches the metric that counts the rounds on the fast path. These run in the
 // memory of the leader, without tasks in the log.
 var fastPathSeries = sync.OnceValue(func() *regexp.Regexp {
@@ -23,8 +26,8 @@ var fastPathSeries = sync.OnceValue(func() *regexp.Regexp {
 func (s *storeIntervalRun) awaitFastPath(ctx context.Context) error {
 	last := map[*node]float64{} // the count falls when a node restarts
 	return s.await(ctx, "runs rounds in the memory of the leader", func(*tasks.Loop) bool {
-		for _, n := range s.x.cluster.running() {
-			count, hasAnswered := s.x.cluster.fastPathRounds(ctx, n)
+		for _, n := range s.harness.cluster.running() {
+			count, hasAnswered := s.harness.cluster.fastPathRounds(ctx, n)
 			if !hasAnswered {
 				continue
 			}
@@ -52,13 +55,14 @@ func (c *cluster) fastPathRounds(ctx context.Context, n *node) (float64, bool) {
 func (c *cluster) metrics(ctx context.Context, n *node) []byte {
 	log, _ := os.ReadFile(c.logPath(n)) // a missing log has no address
 	// Each start logs an HTTP address, and the last one is valid.
-	starts := webAddress().FindAllSubmatch(log, -1)
+	starts := httpAddressPattern().FindAllSubmatch(log, -1)
 	if len(starts) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, askLimit)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+string(starts[len(starts)-1][1])+"/metrics", nil)
+	address := string(starts[len(starts)-1][1])
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address+"/metrics", nil)
 	if err != nil {
 		return nil
 	}

@@ -9,9 +9,11 @@ import (
 // storeIntervalSource is the program of the scenario "stretches", which tests loops that store only
 // every few rounds. Its format verb takes blockWidth.
 //
-// Each round advances the stencil of stencilAlone, and moves a random amount to a random member.
-// The stencil would give the right result even if a store mixed two attempts of a round, but the
-// balances would then lose their sum of zero. The ballast is large enough to travel in chunks.
+// Each member of the group has one Part. Each round advances a stencil, which replaces each element
+// of X by the mean of itself and its neighbours, as stencilReference does. It also moves a random
+// amount to a random member. The stencil would give the right result even if a store mixed two
+// attempts of a round, but the balances would then lose their sum of zero. Ballast is a variable
+// that is large enough to travel in chunks.
 //
 // A task that sees a wrong state counts a flaw. It does not panic, because the retry would then
 // hide the wrong state.

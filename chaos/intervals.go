@@ -40,41 +40,41 @@ var storeIntervalKills = []faultFunc{killProcesses, restartMachine, killLeader, 
 
 // storeIntervalRun is one loop of storeIntervalSource.
 type storeIntervalRun struct {
-	x     *run
-	farm  *tasks.Client
-	group *tasks.View
-	task  tasks.Task    // one round, with the ID of the loop
-	seen  *tasks.Loop   // the newest known state
-	every time.Duration // StoreEvery of the loop, except in awaitStore
-	// compared counts the checked states, and killedStores the kills during a store.
-	compared, killedStores int
+	harness    *harness
+	client     *tasks.Client
+	group      *tasks.View
+	task       tasks.Task    // one round, with the ID of the loop
+	loop       *tasks.Loop   // the newest known state of the loop
+	storeEvery time.Duration // StoreEvery of the loop, except in awaitStore
+	// compared counts the checked states, and killsDuringStore the kills during a store.
+	compared, killsDuringStore int
 }
 
 // storeIntervalCode returns the tasks that prepare a member and that run one round.
-type storeIntervalCode func(context.Context, *run) (begin, round tasks.Task, err error)
+type storeIntervalCode func(context.Context, *harness) (begin, round tasks.Task, err error)
 
-func storeIntervalCells(_ context.Context, x *run) (begin, round tasks.Task, err error) {
-	begin = x.load.withEngine(tasks.Task{Source: storeIntervalCell() + "Begin()"})
+func storeIntervalCells(_ context.Context, h *harness) (begin, round tasks.Task, err error) {
+	begin = h.load.withEngine(tasks.Task{Source: storeIntervalCell() + "Begin()"})
 	return begin, tasks.Task{Source: "Round()"}, nil
 }
 
-func storeIntervalMethods(ctx context.Context, x *run) (begin, round tasks.Task, err error) {
-	dir := filepath.Join(x.dir, "part")
+func storeIntervalMethods(ctx context.Context, h *harness) (begin, round tasks.Task, err error) {
+	dir := filepath.Join(h.dir, "part")
 	files := map[string][]byte{"go.mod": []byte("module part\n\ngo 1.26\n"), "part.go": []byte(storeIntervalPackage())}
 	if err := writeFiles(dir, files); err != nil {
 		return begin, round, err
 	}
-	program, err := x.load.clients[0].Build(ctx, dir, tasks.BuildOptions{})
+	program, err := h.client().Build(ctx, dir, tasks.BuildOptions{})
 	if err != nil {
-		return begin, round, fmt.Errorf("scenario %s cannot build its program: %w", x.scenario.Name, err)
+		return begin, round, fmt.Errorf("scenario %s cannot build its program: %w", h.scenario.Name, err)
 	}
 	return program.Method("Part.Begin"), program.Method("Part.Round"), nil
 }
 
 // duringStoreIntervals returns the fault that runs the loop with some code and an interval.
 func duringStoreIntervals(code storeIntervalCode, every time.Duration) faultFunc {
-	return func(ctx context.Context, x *run, r *rand.Rand) (string, error) {
-		s, err := prepareStoreIntervals(ctx, x, code, every)
+	return func(ctx context.Context, h *harness, r *rand.Rand) (string, error) {
+		s, err := prepareStoreIntervals(ctx, h, code, every)
 		if err != nil {
 			return "", err
 		}
@@ -86,23 +86,25 @@ func duringStoreIntervals(code storeIntervalCode, every time.Duration) faultFunc
 		if err := s.finishUnderKills(ctx, r); err != nil {
 			return "", err
 		}
-		if s.seen.Losses == 0 { // Losses counts the lost store intervals, which messages call stretches
+		if s.loop.Losses == 0 { // Losses counts the lost store intervals, which messages call stretches
 			return "", errors.New("no kill has cost the loop a stretch")
 		}
-		x.checked("loop %s: %d stored states have one round in all members, the bits of one process, "+
+		h.recordCheck("loop %s: %d stored states have one round in all members, the bits of one process, "+
 			"and the sum of the transfers", s.task.ID, s.compared)
-		return fmt.Sprintf("%d losses in %d rounds; %d kills came upon a store", s.seen.Losses, s.seen.Done, s.killedStores), nil
+		return fmt.Sprintf("%d losses in %d rounds; %d kills came upon a store", s.loop.Losses, s.loop.Done, s.killsDuringStore), nil
 	}
 }
 
-func prepareStoreIntervals(ctx context.Context, x *run, code storeIntervalCode, every time.Duration) (*storeIntervalRun, error) {
-	begin, round, err := code(ctx, x)
+// prepareStoreIntervals creates the group of the loop, and runs the task that prepares each member.
+func prepareStoreIntervals(ctx context.Context, h *harness, code storeIntervalCode, every time.Duration) (*storeIntervalRun, error) {
+	begin, round, err := code(ctx, h)
 	if err != nil {
 		return nil, err
 	}
-	s := &storeIntervalRun{x: x, farm: x.load.clients[0], task: round, seen: &tasks.Loop{}, every: every}
-	s.task.ID, s.task.Retries = fmt.Sprint("stretch", x.lastNumber.Add(1)), storeIntervalRetries
-	if s.group, err = s.farm.Select(ctx, fmt.Sprintf("%s-{1..%d}", s.task.ID, x.scenario.contexts)); err != nil {
+	s := &storeIntervalRun{harness: h, client: h.client(), task: round, loop: &tasks.Loop{}, storeEvery: every}
+	s.task.ID = fmt.Sprint("stretch", h.lastNumber.Add(1))
+	s.task.Retries = storeIntervalRetries
+	if s.group, err = s.client.Select(ctx, fmt.Sprintf("%s-{1..%d}", s.task.ID, h.scenario.groupSize)); err != nil {
 		return nil, err
 	}
 	_, err = s.group.Run(ctx, begin)
@@ -119,19 +121,19 @@ func (s *storeIntervalRun) start(ctx context.Context, rounds int, every time.Dur
 // that stores each round is at most one round ahead of that.
 func isAhead(l *tasks.Loop) bool { return l.RunningRound > l.Done+1 && !l.Storing }
 
-// survive lets the loop meet a kill between two stores, and one during a store. It then stops the
-// loop. A short scenario has only one of the two kills.
+// survive injects a kill between two stores of the loop, and again during a store. It then stops
+// the loop. A short scenario has only one of the two kills.
 func (s *storeIntervalRun) survive(ctx context.Context, kill faultFunc, r *rand.Rand) error {
 	moments := []func(context.Context) error{s.compareAhead, s.awaitStore}
-	r.Shuffle(len(moments), func(i, j int) { moments[i], moments[j] = moments[j], moments[i] })
-	if s.x.scenario.short {
+	shuffle(r, moments)
+	if s.harness.scenario.short {
 		moments = moments[:1]
 	}
 	for _, awaitMoment := range moments {
 		if err := awaitMoment(ctx); err != nil {
 			return err
 		}
-		if _, err := kill(ctx, s.x, r); err != nil {
+		if _, err := kill(ctx, s.harness, r); err != nil {
 			return err
 		}
 		if err := s.awaitProgress(ctx); err != nil {
@@ -141,7 +143,7 @@ func (s *storeIntervalRun) survive(ctx context.Context, kill faultFunc, r *rand.
 	if err := s.awaitFastPath(ctx); err != nil {
 		return err
 	}
-	if _, err := s.farm.StopLoop(ctx, s.task.ID); err != nil {
+	if _, err := s.client.StopLoop(ctx, s.task.ID); err != nil {
 		return err
 	}
 	return s.compareEnd(ctx, tasks.Cancelled)
@@ -150,48 +152,51 @@ func (s *storeIntervalRun) survive(ctx context.Context, kill faultFunc, r *rand.
 // finishUnderKills lets the loop run its last rounds, and kills the processes of each store
 // interval.
 func (s *storeIntervalRun) finishUnderKills(ctx context.Context, r *rand.Rand) error {
-	if err := s.start(ctx, s.seen.Done+finalRounds, s.every); err != nil {
+	if err := s.start(ctx, s.loop.Done+finalRounds, s.storeEvery); err != nil {
 		return err
 	}
-	// killedAfter is the stored round at the last kill. The next kill waits for a further store.
-	for killedAfter := -1; ; killedAfter = s.seen.Done {
+	// killedAfter is the stored round at the last kill, or -1 before the first kill. The next kill
+	// waits for a further store.
+	killedAfter := -1
+	for {
 		isDue := func(l *tasks.Loop) bool { return l.State == tasks.Succeeded || (isAhead(l) && l.Done > killedAfter) }
 		if err := s.await(ctx, "begins a stretch or ends", isDue); err != nil {
 			return err
 		}
-		if s.seen.State == tasks.Succeeded {
+		if s.loop.State == tasks.Succeeded {
 			return s.compareEnd(ctx, tasks.Succeeded)
 		}
-		if _, err := killProcesses(ctx, s.x, r); err != nil {
+		if _, err := killProcesses(ctx, s.harness, r); err != nil {
 			return err
 		}
+		killedAfter = s.loop.Done
 	}
 }
 
-// look asks the farm for the state of the loop, stores it in s.seen, and reports whether the farm
-// has answered.
-func (s *storeIntervalRun) look(ctx context.Context) bool {
-	l, err := s.farm.Loop(ctx, s.task.ID)
+// refresh asks the farm for the state of the loop, stores it in s.loop, and reports whether the
+// farm has answered.
+func (s *storeIntervalRun) refresh(ctx context.Context) bool {
+	l, err := s.client.Loop(ctx, s.task.ID)
 	if err != nil {
 		return false
 	}
-	if l.Done < s.seen.Done {
-		s.x.violate(promiseDurable, "loop %s had stored round %d, and now shows round %d", l.ID, s.seen.Done, l.Done)
+	if l.Done < s.loop.Done {
+		s.harness.violate(promiseDurable, "loop %s had stored round %d, and now shows round %d", l.ID, s.loop.Done, l.Done)
 	}
-	s.seen = l
+	s.loop = l
 	return true
 }
 
 // await waits until the loop has some state. A loop that fails or stands still breaks a promise.
 func (s *storeIntervalRun) await(ctx context.Context, what string, isReached func(*tasks.Loop) bool) error {
-	err := s.x.waitUntil(ctx, "the loop "+what, func() bool {
-		return s.look(ctx) && (s.seen.State == tasks.Failed || isReached(s.seen))
+	err := s.harness.waitUntil(ctx, "the loop "+what, func() bool {
+		return s.refresh(ctx) && (s.loop.State == tasks.Failed || isReached(s.loop))
 	})
-	if s.seen.State == tasks.Failed {
-		err = s.seen.Err()
+	if s.loop.State == tasks.Failed {
+		err = s.loop.Err()
 	}
 	if err != nil && ctx.Err() == nil {
-		s.x.violate(promiseLive, "%v: %+v", err, *s.seen)
+		s.harness.violate(promiseLive, "%v: %+v", err, *s.loop)
 	}
 	return err
 }
@@ -201,7 +206,7 @@ func (s *storeIntervalRun) awaitProgress(ctx context.Context) error {
 	if err := s.await(ctx, "answers", func(*tasks.Loop) bool { return true }); err != nil {
 		return err
 	}
-	lowest := s.seen.RunningRound // it falls when the farm notices a loss
+	lowest := s.loop.RunningRound // it falls when the farm notices a loss
 	return s.await(ctx, "goes on", func(l *tasks.Loop) bool {
 		lowest = min(lowest, l.RunningRound)
 		return l.RunningRound > lowest+1
@@ -215,7 +220,7 @@ func (s *storeIntervalRun) awaitStore(ctx context.Context) error {
 		return err
 	}
 	const maxMissed = 4
-	missed, done := 0, s.seen.Done
+	missed, done := 0, s.loop.Done
 	err := s.await(ctx, "stores", func(l *tasks.Loop) bool {
 		if l.Done > done {
 			missed++
@@ -223,8 +228,8 @@ func (s *storeIntervalRun) awaitStore(ctx context.Context) error {
 		done = l.Done
 		return l.Storing || missed == maxMissed
 	})
-	if s.seen.Storing {
-		s.killedStores++
+	if s.loop.Storing {
+		s.killsDuringStore++
 	}
 	return err
 }
@@ -232,7 +237,7 @@ func (s *storeIntervalRun) awaitStore(ctx context.Context) error {
 // compareAhead lets the loop run ahead of its namespaces, and checks them. A reading counts only if
 // the same store interval was open before and after it.
 func (s *storeIntervalRun) compareAhead(ctx context.Context) error {
-	if err := s.start(ctx, endlessRounds, s.every); err != nil {
+	if err := s.start(ctx, endlessRounds, s.storeEvery); err != nil {
 		return err
 	}
 	if err := s.awaitFastPath(ctx); err != nil {
@@ -242,11 +247,11 @@ func (s *storeIntervalRun) compareAhead(ctx context.Context) error {
 		if !isAhead(before) {
 			return false
 		}
-		parts, err := s.read(ctx)
-		if err != nil || !s.look(ctx) {
+		parts, err := s.readMembers(ctx)
+		if err != nil || !s.refresh(ctx) {
 			return false
 		}
-		isSameStoreInterval := isAhead(s.seen) && s.seen.Done == before.Done && s.seen.Losses == before.Losses
+		isSameStoreInterval := isAhead(s.loop) && s.loop.Done == before.Done && s.loop.Losses == before.Losses
 		if isSameStoreInterval {
 			s.compare(parts)
 		}
@@ -259,26 +264,26 @@ func (s *storeIntervalRun) compareEnd(ctx context.Context, end tasks.State) erro
 	if err := s.await(ctx, "is "+string(end), func(l *tasks.Loop) bool { return l.State == end }); err != nil {
 		return err
 	}
-	parts, err := s.read(ctx)
+	parts, err := s.readMembers(ctx)
 	if err == nil {
 		s.compare(parts)
 	}
 	return err
 }
 
-// storedPart has the variables of one member.
-type storedPart struct {
-	x                    []float64
+// memberVariables has the variables of one member.
+type memberVariables struct {
+	stencil              []float64
 	done, balance, flaws int
 }
 
-// read returns the variables of all members.
-func (s *storeIntervalRun) read(ctx context.Context) ([]storedPart, error) {
-	parts := make([]storedPart, len(s.group.Names()))
+// readMembers returns the variables of all members.
+func (s *storeIntervalRun) readMembers(ctx context.Context) ([]memberVariables, error) {
+	parts := make([]memberVariables, len(s.group.Names()))
 	for i, name := range s.group.Names() {
 		p := &parts[i]
-		for variable, to := range map[string]any{"X": &p.x, "Done": &p.done, "Balance": &p.balance, "Flaws": &p.flaws} {
-			if err := s.farm.Namespace(name).Get(ctx, variable, to); err != nil {
+		for variable, to := range map[string]any{"X": &p.stencil, "Done": &p.done, "Balance": &p.balance, "Flaws": &p.flaws} {
+			if err := s.client.Namespace(name).Get(ctx, variable, to); err != nil {
 				return nil, err
 			}
 		}
@@ -286,41 +291,41 @@ func (s *storeIntervalRun) read(ctx context.Context) ([]storedPart, error) {
 	return parts, nil
 }
 
-// compare checks that the variables of all members belong to the stored round in s.seen.
-func (s *storeIntervalRun) compare(parts []storedPart) {
+// compare checks that the variables of all members belong to the stored round in s.loop.
+func (s *storeIntervalRun) compare(parts []memberVariables) {
 	s.compared++
-	id, stored := s.task.ID, s.seen.Done
+	id, stored := s.task.ID, s.loop.Done
 	var got []float64
 	sum := 0
 	for i, p := range parts {
 		if p.done != stored || p.flaws > 0 {
 			const text = "loop %s has stored round %d, but member %d shows round %d, and has seen %d wrong states"
-			s.x.violate(promiseOnce, text, id, stored, i, p.done, p.flaws)
+			s.harness.violate(promiseOnce, text, id, stored, i, p.done, p.flaws)
 		}
-		got = append(got, p.x...)
+		got = append(got, p.stencil...)
 		sum += p.balance
 	}
 	if sum != 0 {
-		s.x.violate(promiseTransaction, "loop %s: after round %d, the transfers have the sum %d", id, stored, sum)
+		s.harness.violate(promiseTransaction, "loop %s: after round %d, the transfers have the sum %d", id, stored, sum)
 	}
 	hasSameBits := func(a, b float64) bool { return math.Float64bits(a) == math.Float64bits(b) }
-	if !slices.EqualFunc(got, stencilAlone(len(parts)*blockWidth, stored), hasSameBits) {
-		s.x.violate(promiseOutcome, "loop %s: after round %d, the stencil differs from the result of one process", id, stored)
+	if !slices.EqualFunc(got, stencilReference(len(parts)*blockWidth, stored), hasSameBits) {
+		s.harness.violate(promiseOutcome, "loop %s: after round %d, the stencil differs from the result of one process", id, stored)
 	}
 }
 
 // killProcesses kills all processes in which the nodes and machines run code.
-func killProcesses(_ context.Context, x *run, _ *rand.Rand) (string, error) {
+func killProcesses(_ context.Context, h *harness, _ *rand.Rand) (string, error) {
 	var victims []int
-	for _, n := range x.cluster.running() {
+	for _, n := range h.cluster.running() {
 		victims = append(victims, childProcesses(n.proc.pid())...)
 	}
-	for _, m := range x.cluster.runningMachines() {
+	for _, m := range h.cluster.runningMachines() {
 		victims = append(victims, childProcesses(m.proc.pid())...)
 	}
-	x.childrenKilled.Add(int64(len(victims)))
+	h.childrenKilled.Add(int64(len(victims)))
 	for _, pid := range victims {
-		if err := syscall.Kill(pid, syscall.SIGKILL); err != nil && !errors.Is(err, syscall.ESRCH) {
+		if err := signalProcess(pid, syscall.SIGKILL); err != nil {
 			return "", err
 		}
 	}
@@ -329,16 +334,16 @@ func killProcesses(_ context.Context, x *run, _ *rand.Rand) (string, error) {
 
 // killFarm kills all machines and all nodes, so that no working copy is left, and starts them
 // again.
-func killFarm(ctx context.Context, x *run, r *rand.Rand) (string, error) {
-	machines := x.cluster.runningMachines()
+func killFarm(ctx context.Context, h *harness, r *rand.Rand) (string, error) {
+	machines := h.cluster.runningMachines()
 	for _, m := range machines {
-		if err := x.endMachine(ctx, m, syscall.SIGKILL); err != nil {
+		if err := h.endMachine(ctx, m, syscall.SIGKILL); err != nil {
 			return "", err
 		}
 	}
-	evidence, err := killAll(ctx, x, r)
+	evidence, err := killAll(ctx, h, r)
 	for _, m := range machines {
-		err = errors.Join(err, x.cluster.spawnMachine(m.name))
+		err = errors.Join(err, h.cluster.spawnMachine(m.name))
 	}
 	return evidence, err
 }

@@ -16,10 +16,13 @@ import (
 	"farm/tasks"
 )
 
+// This file has the jobs with large files that the faults of chunks.go and localchunks.go run, and
+// the checks of their outputs and chunks.
+
 const (
 	largeInputs     = 2       // of a job
 	largeInputBytes = 2 << 20 // an even number, because the command swaps pairs of bytes
-	keptLargeJobs   = 3
+	keptLargeJobs   = 3       // finished jobs that stay in the farm, and are checked after each fault
 )
 
 // largeJob is a job whose command turns each large input file into a large output file.
@@ -33,39 +36,39 @@ type largeJob struct {
 // withLargeFiles wraps a fault. Before the fault, the farm gets a job with large files if it has
 // none. Afterwards, the outputs of all such jobs must be intact, and all nodes must have their
 // chunks.
-func withLargeFiles(inject func(context.Context, *run, *rand.Rand) (string, error)) func(context.Context, *run, *rand.Rand) (string, error) {
-	return func(ctx context.Context, x *run, r *rand.Rand) (string, error) {
-		if len(x.largeJobs) == 0 {
-			if err := x.runLargeJob(ctx, r, nil); err != nil {
+func withLargeFiles(inject faultFunc) faultFunc {
+	return func(ctx context.Context, h *harness, r *rand.Rand) (string, error) {
+		if len(h.largeJobs) == 0 {
+			if err := h.runLargeJob(ctx, r, nil); err != nil {
 				return "", err
 			}
 		}
-		evidence, err := inject(ctx, x, r)
+		evidence, err := inject(ctx, h, r)
 		if err != nil {
 			return "", err
 		}
-		if err := x.cluster.awaitHealthy(ctx); err != nil {
-			return "", x.reportUnhealthy(ctx, "after "+evidence, err)
+		if err := h.cluster.awaitHealthy(ctx); err != nil {
+			return "", h.reportUnhealthy(ctx, "after "+evidence, err)
 		}
-		for _, j := range x.largeJobs {
-			if err := x.checkLargeJob(ctx, j); err != nil {
+		for _, j := range h.largeJobs {
+			if err := h.checkLargeJob(ctx, j); err != nil {
 				return "", err
 			}
 		}
-		for len(x.largeJobs) > keptLargeJobs {
-			if err := x.removeLargeJob(ctx); err != nil {
+		for len(h.largeJobs) > keptLargeJobs {
+			if err := h.removeLargeJob(ctx); err != nil {
 				return "", err
 			}
 		}
-		_, err = x.awaitCopies(ctx)
+		_, err = h.awaitCopies(ctx)
 		return evidence, err
 	}
 }
 
 // newLargeJob writes the inputs of a job.
-func (x *run) newLargeJob(r *rand.Rand) (*largeJob, error) {
-	id := fmt.Sprintf("large-%d", x.lastNumber.Add(1))
-	j := &largeJob{id: id, dir: filepath.Join(x.dir, id), outputs: map[string][]byte{}}
+func (h *harness) newLargeJob(r *rand.Rand) (*largeJob, error) {
+	id := fmt.Sprintf("large-%d", h.lastNumber.Add(1))
+	j := &largeJob{id: id, dir: filepath.Join(h.dir, id), outputs: map[string][]byte{}}
 	if err := os.Mkdir(j.dir, 0o700); err != nil {
 		return nil, err
 	}
@@ -81,21 +84,22 @@ func (x *run) newLargeJob(r *rand.Rand) (*largeJob, error) {
 		for pair := range slices.Chunk(b, 2) { // the expected output, as "dd conv=swab" makes it
 			slices.Reverse(pair)
 		}
-		j.inputs, j.outputs[name+".out"] = append(j.inputs, name), b
+		j.inputs = append(j.inputs, name)
+		j.outputs[name+".out"] = b
 	}
 	return j, nil
 }
 
 // runLargeJob runs a new job to its end. meanwhile, if not nil, runs at the same time.
-func (x *run) runLargeJob(ctx context.Context, r *rand.Rand, meanwhile func() error) error {
-	j, err := x.newLargeJob(r)
+func (h *harness) runLargeJob(ctx context.Context, r *rand.Rand, meanwhile func() error) error {
+	j, err := h.newLargeJob(r)
 	if err != nil {
 		return err
 	}
-	running, cancel := context.WithTimeout(ctx, 2*healthLimit)
+	running, cancel := context.WithTimeout(ctx, 2*healthTimeout)
 	defer cancel()
 	result := make(chan error, 1)
-	go func() { result <- j.run(running, x.load.clients[0]) }()
+	go func() { result <- j.run(running, h.client()) }()
 	if meanwhile != nil {
 		if err := meanwhile(); err != nil {
 			return err
@@ -103,21 +107,21 @@ func (x *run) runLargeJob(ctx context.Context, r *rand.Rand, meanwhile func() er
 	}
 	if err := <-result; err != nil {
 		if ctx.Err() == nil {
-			x.violate(promiseLive, "job %s with large files: %v", j.id, err)
+			h.violate(promiseLive, "job %s with large files: %v", j.id, err)
 		}
 		return err
 	}
-	x.largeJobs = append(x.largeJobs, j)
+	h.largeJobs = append(h.largeJobs, j)
 	return os.RemoveAll(j.dir)
 }
 
-func (j *largeJob) run(ctx context.Context, cl *tasks.Client) error {
+func (j *largeJob) run(ctx context.Context, client *tasks.Client) error {
 	spec := tasks.Map{ID: j.id, Command: []string{"dd", "if={}", "of={}.out", "bs=65536", "conv=swab"},
 		InputFiles: tasks.InputIsPath, InputDir: j.dir, KeepFiles: true}
-	if _, err := cl.Map(spec, tasks.Values(j.inputs)).Submit(ctx); err != nil {
+	if _, err := client.Map(spec, tasks.Values(j.inputs)).Submit(ctx); err != nil {
 		return err
 	}
-	job, err := cl.JobHandle(j.id).Wait(ctx)
+	job, err := client.JobHandle(j.id).Wait(ctx)
 	if err == nil && job.State != "succeeded" {
 		return fmt.Errorf("it has not succeeded: %+v", job)
 	}
@@ -125,32 +129,32 @@ func (j *largeJob) run(ctx context.Context, cl *tasks.Client) error {
 }
 
 // removeLargeJob removes the oldest job.
-func (x *run) removeLargeJob(ctx context.Context) error {
-	j := x.largeJobs[0]
-	x.largeJobs = x.largeJobs[1:]
-	return x.load.clients[0].RemoveJob(ctx, j.id)
+func (h *harness) removeLargeJob(ctx context.Context) error {
+	j := h.largeJobs[0]
+	h.largeJobs = h.largeJobs[1:]
+	return h.client().RemoveJob(ctx, j.id)
 }
 
 // checkLargeJob downloads the outputs of a job, and compares them.
-func (x *run) checkLargeJob(ctx context.Context, j *largeJob) error {
-	limited, cancel := context.WithTimeout(ctx, healthLimit)
+func (h *harness) checkLargeJob(ctx context.Context, j *largeJob) error {
+	limited, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
-	for _, err := range x.load.clients[0].JobResultsWith(limited, j.id, tasks.ResultOptions{OutDir: j.dir}) {
-		if err != nil && ctx.Err() == nil {
-			x.violate(promiseDurable, "the files of job %s cannot be read: %v", j.id, err)
-		}
+	for _, err := range h.client().JobResultsWith(limited, j.id, tasks.ResultOptions{OutDir: j.dir}) {
 		if err != nil {
+			if ctx.Err() == nil {
+				h.violate(promiseDurable, "the files of job %s cannot be read: %v", j.id, err)
+			}
 			return err
 		}
 	}
-	x.compareOutputs(j, j.dir)
+	h.compareOutputs(j, j.dir)
 	return os.RemoveAll(j.dir)
 }
 
-func (x *run) compareOutputs(j *largeJob, dir string) {
+func (h *harness) compareOutputs(j *largeJob, dir string) {
 	for name, want := range j.outputs {
 		if got, err := os.ReadFile(filepath.Join(dir, name)); err != nil || !bytes.Equal(got, want) {
-			x.violate(promiseFiles, "the file %s of job %s has other bytes in %s (%v)", name, j.id, dir, err)
+			h.violate(promiseFiles, "the file %s of job %s has other bytes in %s (%v)", name, j.id, dir, err)
 		}
 	}
 }
@@ -159,8 +163,8 @@ func (x *run) compareOutputs(j *largeJob, dir string) {
 func chunksOf(n *node) map[chunk.Hash]bool {
 	found := map[chunk.Hash]bool{}
 	_ = chunkdir.In(n.dir).List(func(hashes []chunk.Hash) error { // after an error, the caller misses chunks
-		for _, h := range hashes {
-			found[h] = true
+		for _, hash := range hashes {
+			found[hash] = true
 		}
 		return nil
 	})
@@ -169,20 +173,21 @@ func chunksOf(n *node) map[chunk.Hash]bool {
 
 // awaitCopies waits until all nodes have intact files of the same chunks, and returns those in
 // ascending order.
-func (x *run) awaitCopies(ctx context.Context) ([]chunk.Hash, error) {
+func (h *harness) awaitCopies(ctx context.Context) ([]chunk.Hash, error) {
 	var chunks map[chunk.Hash]bool
 	var problem error
-	err := x.waitUntil(ctx, "all nodes have the same intact chunks", func() bool {
-		chunks, problem = commonChunks(x.cluster.members())
+	err := h.waitUntil(ctx, "all nodes have the same intact chunks", func() bool {
+		chunks, problem = commonChunks(h.cluster.members())
 		return problem == nil
 	})
 	if err != nil && ctx.Err() == nil {
-		x.violate(promiseIntact, "the nodes do not repair their chunks: %v", problem)
+		h.violate(promiseIntact, "the nodes do not repair their chunks: %v", problem)
 	}
 	return slices.SortedFunc(maps.Keys(chunks), func(a, b chunk.Hash) int { return bytes.Compare(a[:], b[:]) }), err
 }
 
-// commonChunks returns an error unless the nodes have intact files of the same chunks.
+// commonChunks returns the chunks of the nodes, or an error unless all nodes have intact files of
+// the same chunks.
 func commonChunks(nodes []*node) (map[chunk.Hash]bool, error) {
 	chunks := chunksOf(nodes[0])
 	if len(chunks) == 0 {
@@ -194,8 +199,8 @@ func commonChunks(nodes []*node) (map[chunk.Hash]bool, error) {
 		}
 	}
 	for _, n := range nodes {
-		for h := range chunks {
-			if _, err := chunkdir.In(n.dir).Read(h); err != nil {
+		for hash := range chunks {
+			if _, err := chunkdir.In(n.dir).Read(hash); err != nil {
 				return nil, err
 			}
 		}

@@ -28,18 +28,19 @@ var ledgerModel = porcupine.Model{
 		return accounts
 	},
 	Step: func(state, input, _ any) (bool, any) {
-		accounts, o := state.([ledgerAccounts]Account), input.(*Op)
-		if !slices.EqualFunc(o.Accounts, o.Seen, func(a int, seen Account) bool { return accounts[a] == seen }) {
+		accounts, op := state.([ledgerAccounts]Account), input.(*Op)
+		if !slices.EqualFunc(op.Accounts, op.Seen, func(a int, seen Account) bool { return accounts[a] == seen }) {
 			return false, state
 		}
-		if o.Kind != opAudit && o.Kind != opPull { // these two only read
-			accounts[o.Accounts[0]], accounts[o.Accounts[1]] = afterTransfer(o.Seen[0], o.Seen[1], o.Arg)
+		if op.Kind != opAudit && op.Kind != opPull { // these two only read
+			payer, receiver := op.Accounts[0], op.Accounts[1]
+			accounts[payer], accounts[receiver] = afterTransfer(op.Seen[0], op.Seen[1], op.Arg)
 		}
 		return true, accounts
 	},
 	DescribeOperation: func(input, _ any) string {
-		o := input.(*Op)
-		return fmt.Sprintf("%s %d in %v: %v", o.Kind, o.Arg, o.Accounts, o.Seen)
+		op := input.(*Op)
+		return fmt.Sprintf("%s %d in %v: %v", op.Kind, op.Arg, op.Accounts, op.Seen)
 	},
 }
 
@@ -47,95 +48,99 @@ var ledgerModel = porcupine.Model{
 func (o *Op) onLedger() bool { return o.Accounts != nil || o.Sender != "" }
 
 // checkLedgers checks the calls on ledgers, if the traffic has made any.
-func (x *run) checkLedgers(ctx context.Context, cl *tasks.Client, ops []*Op, ends map[string]*tasks.Info) error {
-	var effective []*Op
-	names, kinds := map[string]bool{}, map[string]int{}
-	for _, o := range ops {
-		if !o.onLedger() {
+func (h *harness) checkLedgers(ctx context.Context, client *tasks.Client, ops []*Op, finalStates map[string]*tasks.Info) error {
+	var effective []*Op // the calls that have taken effect
+	ledgerNames, effectiveByKind := map[string]bool{}, map[string]int{}
+	for _, op := range ops {
+		if !op.onLedger() {
 			continue
 		}
-		names[o.Namespace] = true
-		switch ok, err := settle(ctx, cl, o, ends[o.Task]); {
+		ledgerNames[op.Namespace] = true
+		switch isEffective, err := tookEffect(ctx, client, op, finalStates[op.Task]); {
 		case err != nil:
-			return fmt.Errorf("call %d: %w", o.N, err)
-		case o.Outcome == refused:
-			x.violate(promiseLive, "farm refused call %d (%s): %s", o.N, o.Kind, o.Error)
-		case ok:
-			effective = append(effective, o)
-			kinds[o.Kind]++
+			return fmt.Errorf("call %d: %w", op.N, err)
+		case op.Outcome == outcomeRefused:
+			h.violate(promiseLive, "farm refused call %d (%s): %s", op.N, op.Kind, op.Error)
+		case isEffective:
+			effective = append(effective, op)
+			effectiveByKind[op.Kind]++
 		}
 	}
-	if len(names) == 0 {
+	if len(ledgerNames) == 0 {
 		return nil
 	}
-	for kind := range banking { // all kinds of calls on ledgers; opAbort always fails
-		if kinds[kind] == 0 && kind != opAbort && x.scenario.Traffic.Mix[kind] > 0 {
-			x.violate(promiseLive, "no call of the kind %s succeeded", kind)
+	for kind := range ledgerMix { // all kinds of calls on ledgers; opAbort always fails
+		if effectiveByKind[kind] == 0 && kind != opAbort && h.scenario.Traffic.Mix[kind] > 0 {
+			h.violate(promiseLive, "no call of the kind %s succeeded", kind)
 		}
 	}
-	for name := range names { // a last read shows the effects of the last transfers
-		o := &Op{Kind: opPull, Namespace: name, Accounts: allAccounts()}
-		x.load.pullLedger(ctx, cl, o)
-		if o.Outcome != answered {
-			return fmt.Errorf("read %s: %s", name, o.Error)
+	for name := range ledgerNames { // a last read shows the effects of the last transfers
+		op := &Op{Kind: opPull, Namespace: name, Accounts: allAccounts()}
+		h.load.pullLedger(ctx, client, op)
+		if op.Outcome != outcomeAnswered {
+			return fmt.Errorf("read %s: %s", name, op.Error)
 		}
-		effective = append(effective, o)
+		effective = append(effective, op)
 	}
-	if err := errors.Join(x.checkLedgerHistory(effective), x.checkMail(ctx, cl, effective)); err != nil {
+	if err := errors.Join(h.checkLedgerHistory(effective), h.checkMail(ctx, client, effective)); err != nil {
 		return err
 	}
-	x.checked("%d calls on %d ledgers of %d namespaces are linearizable; the messages of %d senders arrived once and in order, and ended %d waits",
-		len(effective), len(names), ledgerAccounts, kinds[opSend], kinds[opReceive]+kinds[opReply])
+	h.recordCheck("%d calls on %d ledgers of %d namespaces are linearizable; the messages of %d senders arrived once and in order, and ended %d waits",
+		len(effective), len(ledgerNames), ledgerAccounts, effectiveByKind[opSend], effectiveByKind[opReceive]+effectiveByKind[opReply])
 	return nil
 }
 
-// settle reports whether a call has taken effect. It completes o.Seen if the answer was lost.
-func settle(ctx context.Context, cl *tasks.Client, o *Op, end *tasks.Info) (bool, error) {
+// tookEffect reports whether a call has taken effect. It completes op.Seen if the answer was lost.
+// final is the final state of the call's task, or nil.
+func tookEffect(ctx context.Context, client *tasks.Client, op *Op, final *tasks.Info) (bool, error) {
 	switch {
-	case o.Outcome == answered:
+	case op.Outcome == outcomeAnswered:
 		return true, nil
-	case o.Kind == opUpdate: // it has no task, but sets a variable as its receipt
-		receipts, key := receiptOf(o)
-		if _, err := cl.Namespace(receipts).Variable(ctx, key); !errors.Is(err, tasks.ErrNotFound) {
+	case op.Kind == opUpdate: // it has no task, but sets a variable as its receipt
+		receipts, key := receiptOf(op)
+		if _, err := client.Namespace(receipts).Variable(ctx, key); !errors.Is(err, tasks.ErrNotFound) {
 			return true, err
 		}
-	case end != nil && end.State == tasks.Succeeded:
-		return true, end.Decode(&o.Seen)
+	case hasSucceeded(final):
+		return true, final.Decode(&op.Seen)
 	}
 	return false, nil
 }
 
 // checkLedgerHistory searches for an order of the calls that explains all that they have seen. The
-// model conserves money, so this includes the totals of the observers.
-func (x *run) checkLedgerHistory(effective []*Op) error {
+// model conserves money, so this also proves that each read of all accounts has seen the right
+// total.
+func (h *harness) checkLedgerHistory(effective []*Op) error {
 	byLedger, byTask := map[string][]porcupine.Operation{}, map[string]*Op{}
-	var end int64
-	for _, o := range effective {
-		byTask[o.Task], end = o, max(end, int64(o.Return))
+	var end int64 // time of the last answer
+	for _, op := range effective {
+		byTask[op.Task] = op
+		end = max(end, int64(op.Return))
 	}
-	for _, o := range effective {
-		p := porcupine.Operation{ClientId: o.Client, Input: o, Call: int64(o.Call), Return: int64(o.Return)}
-		if o.Outcome != answered {
+	for _, op := range effective {
+		p := porcupine.Operation{ClientId: op.Client, Input: op, Call: int64(op.Call), Return: int64(op.Return)}
+		if op.Outcome != outcomeAnswered {
 			p.Return = end // without an answer, it can have taken effect at any later time
-		} else if o.Sender != "" && !follows(o, byTask[o.Sender]) {
-			x.violate(promiseWaits, "task %s did not wait for the messages of task %s", o.Task, o.Sender)
+		} else if op.Sender != "" && !canHaveFollowed(op, byTask[op.Sender]) {
+			h.violate(promiseWaits, "task %s did not wait for the messages of task %s", op.Task, op.Sender)
 		}
 		// opReceive uses no account, so it fits everywhere and would only lengthen the search.
-		if o.Kind != opReceive {
-			byLedger[o.Namespace] = append(byLedger[o.Namespace], p)
+		if op.Kind != opReceive {
+			byLedger[op.Namespace] = append(byLedger[op.Namespace], p)
 		}
 	}
 	for name, list := range byLedger {
-		if err := x.checkModel(ledgerModel, promiseTransaction, name, list); err != nil {
+		if err := h.checkModel(ledgerModel, promiseTransaction, name, list); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// follows reports whether a waiting task can have run after its sender. sender is nil if it had no
-// effect. An opReply uses the same accounts as its sender, so it must have seen more changes.
-func follows(waiter, sender *Op) bool {
+// canHaveFollowed reports whether a waiting task can have run after its sender. sender is nil if it
+// had no effect. An opReply uses the same accounts as its sender, so it must have seen more
+// changes.
+func canHaveFollowed(waiter, sender *Op) bool {
 	if sender == nil || waiter.Return < sender.Call {
 		return false
 	}
@@ -143,27 +148,27 @@ func follows(waiter, sender *Op) bool {
 }
 
 // checkMail checks that the mailboxes contain exactly the messages of the successful senders.
-func (x *run) checkMail(ctx context.Context, cl *tasks.Client, effective []*Op) error {
-	sent := map[string]map[string]string{}
-	for _, o := range effective {
-		if o.Kind != opSend {
+func (h *harness) checkMail(ctx context.Context, client *tasks.Client, effective []*Op) error {
+	sent := map[string]map[string]string{} // the letters by mailbox, and by the ID of their sender
+	for _, op := range effective {
+		if op.Kind != opSend {
 			continue
 		}
-		if sent[o.To] == nil {
-			sent[o.To] = map[string]string{}
+		if sent[op.To] == nil {
+			sent[op.To] = map[string]string{}
 		}
-		sent[o.To][o.Task] = wholeMail
+		sent[op.To][op.Task] = wholeMail
 	}
 	for mailbox, want := range sent {
 		var got map[string]string
-		if err := cl.Namespace(mailbox).Get(ctx, "Mail", &got); err != nil {
+		if err := client.Namespace(mailbox).Get(ctx, "Mail", &got); err != nil {
 			return err
 		}
-		senders := maps.Clone(want)
+		senders := maps.Clone(want) // the expected senders and the actual ones
 		maps.Copy(senders, got)
 		for id := range senders {
 			if got[id] != want[id] {
-				x.violate(promiseOnce, "%s has the messages %q of task %s, want %q", mailbox, got[id], id, want[id])
+				h.violate(promiseOnce, "%s has the messages %q of task %s, want %q", mailbox, got[id], id, want[id])
 			}
 		}
 	}

@@ -9,7 +9,7 @@ func TestLedgerCheckRejectsBadHistories(t *testing.T) {
 	fresh, paid, got := Account{firstBalance, 0}, Account{firstBalance - 5, 1}, Account{firstBalance + 5, 1}
 	// call returns a call with the amount 5. Each digit of accounts is an account.
 	call := func(kind string, begin, end time.Duration, accounts string, seen ...Account) *Op {
-		o := &Op{Kind: kind, Task: kind, Namespace: "ledger", Arg: 5, Call: begin, Return: end, Outcome: answered, Seen: seen}
+		o := &Op{Kind: kind, Task: kind, Namespace: "ledger", Arg: 5, Call: begin, Return: end, Outcome: outcomeAnswered, Seen: seen}
 		for _, digit := range accounts {
 			o.Accounts = append(o.Accounts, int(digit-'0'))
 		}
@@ -20,7 +20,7 @@ func TestLedgerCheckRejectsBadHistories(t *testing.T) {
 	}
 	first := call(opSend, 10, 20, "012", fresh, fresh, fresh)
 	unanswered := *first
-	unanswered.Outcome = unknown
+	unanswered.Outcome = outcomeUnknown
 	for _, c := range []struct {
 		name, broken string
 		history      []*Op
@@ -45,7 +45,7 @@ func TestLedgerCheckRejectsBadHistories(t *testing.T) {
 		{"reply before its sender", promiseWaits, []*Op{call(opSend, 10, 20, "012", paid, got, fresh), call(opReply, 1, 30, "012", fresh, fresh, fresh)}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			x := &run{dir: t.TempDir(), history: &history{}, report: &Report{}, options: RunOptions{Logf: t.Logf}}
+			x := &harness{dir: t.TempDir(), history: &history{}, report: &Report{}, options: RunOptions{Logf: t.Logf}}
 			if err := x.checkLedgerHistory(c.history); err != nil {
 				t.Fatal(err)
 			}

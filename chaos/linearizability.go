@@ -12,8 +12,11 @@ import (
 	"farm/tasks"
 )
 
-// linearLimit is the maximum duration of the check for one namespace.
-const linearLimit = 2 * time.Minute
+// This file checks the calls on counters and other single variables. Package porcupine searches for
+// a serial order of the calls in which a model gives the same answers as the farm.
+
+// linearizabilityTimeout is the maximum duration of the check for one namespace.
+const linearizabilityTimeout = 2 * time.Minute
 
 // counterState is a namespace with a number, and perhaps a large string of equal letters.
 type counterState struct{ number, letter int }
@@ -26,7 +29,8 @@ var counterModel = porcupine.Model{
 	Step: func(state, input, output any) (bool, any) {
 		s, in, out := state.(counterState), input.(Op), output.(int)
 		switch in.Kind {
-		case opRead, opGet, opPeek: // they return the number
+		case opRead, opGet, opPeek:
+			return out == s.number, s
 		case opBigGet:
 			return out == s.letter, s
 		case opSet:
@@ -62,62 +66,62 @@ var counterModel = porcupine.Model{
 // checkLinearizable searches for an order of all calls on a namespace that explains every
 // answer. A call without an answer can take effect at any later time, but only if its task
 // succeeded.
-func (x *run) checkLinearizable(ops []*Op, ends map[string]*tasks.Info) error {
-	spaces := map[string][]porcupine.Operation{}
-	end := int64(x.history.now())
-	for _, o := range ops {
-		if p, ok := modelOperation(o, ends[o.Task], end); ok {
-			spaces[o.Namespace] = append(spaces[o.Namespace], p)
+func (h *harness) checkLinearizable(ops []*Op, finalStates map[string]*tasks.Info) error {
+	byNamespace := map[string][]porcupine.Operation{}
+	end := int64(h.history.now())
+	for _, op := range ops {
+		if p, ok := modelOperation(op, finalStates[op.Task], end); ok {
+			byNamespace[op.Namespace] = append(byNamespace[op.Namespace], p)
 		}
 	}
-	n := 0
-	for ns, list := range spaces {
-		n += len(list)
-		if err := x.checkModel(counterModel, promiseReads, ns, list); err != nil {
+	count := 0
+	for ns, list := range byNamespace {
+		count += len(list)
+		if err := h.checkModel(counterModel, promiseReads, ns, list); err != nil {
 			return err
 		}
 	}
-	x.checked("%d calls on %d namespaces are linearizable", n, len(spaces))
+	h.recordCheck("%d calls on %d namespaces are linearizable", count, len(byNamespace))
 	return nil
 }
 
 // checkModel reports a violation of promise, with a picture, if the calls on an object are not
 // linearizable.
-func (x *run) checkModel(model porcupine.Model, promise, object string, calls []porcupine.Operation) error {
-	result, info := porcupine.CheckOperationsVerbose(model, calls, linearLimit)
+func (h *harness) checkModel(model porcupine.Model, promise, object string, calls []porcupine.Operation) error {
+	result, info := porcupine.CheckOperationsVerbose(model, calls, linearizabilityTimeout)
 	if result == porcupine.Ok {
 		return nil
 	}
-	path := filepath.Join(x.dir, "linearizability-"+object+".html")
+	path := filepath.Join(h.dir, "linearizability-"+object+".html")
 	if result == porcupine.Unknown {
-		x.violate(promise, "the check did not finish within %v for the %d calls on %s; see %s", linearLimit, len(calls), object, path)
+		h.violate(promise, "the check did not finish within %v for the %d calls on %s; see %s", linearizabilityTimeout, len(calls), object, path)
 	} else {
-		x.violate(promise, "the answers of the %d calls on %s are not linearizable; see %s", len(calls), object, path)
+		h.violate(promise, "the answers of the %d calls on %s are not linearizable; see %s", len(calls), object, path)
 	}
 	return porcupine.VisualizePath(model, info, path)
 }
 
-// modelOperation converts a call for the model. i is the final state of its task, or nil, and end
-// is the end of the run. It returns false if the model does not cover the call, or if the call had
-// no effect.
-func modelOperation(o *Op, i *tasks.Info, end int64) (porcupine.Operation, bool) {
+// modelOperation converts a call for the model. final is the final state of its task, or nil, and
+// end is the end of the run. It returns false if the model does not cover the call, or if the call
+// had no effect.
+func modelOperation(op *Op, final *tasks.Info, end int64) (porcupine.Operation, bool) {
 	kinds := []string{opAdd, opLong, opDelayed, opTwice, opText, opRead, opSet, opGet, opSwap, opBig, opBigGet, opCount, opPeek}
-	p := porcupine.Operation{ClientId: o.Client, Input: *o, Call: int64(o.Call), Output: o.Value, Return: int64(o.Return)}
+	operation := porcupine.Operation{ClientId: op.Client, Input: *op, Call: int64(op.Call), Output: op.Value, Return: int64(op.Return)}
 	// The namespaces "queue-N" have a list, and no number.
-	if !slices.Contains(kinds, o.Kind) || strings.HasPrefix(o.Namespace, "queue-") {
-		return p, false
+	if !slices.Contains(kinds, op.Kind) || strings.HasPrefix(op.Namespace, "queue-") {
+		return operation, false
 	}
-	if o.Outcome == answered {
-		return p, true
+	if op.Outcome == outcomeAnswered {
+		return operation, true
 	}
-	p.Return = end
-	if o.Kind == opSet && o.Outcome == unknown {
-		return p, true // the model may place it last, where no read sees its effect
+	operation.Return = end // without an answer, the call can take effect at any later time
+	if op.Kind == opSet && op.Outcome == outcomeUnknown {
+		return operation, true // the model may place it last, where no read sees its effect
 	}
-	if i == nil || i.State != tasks.Succeeded {
-		return p, false
+	if !hasSucceeded(final) {
+		return operation, false
 	}
-	value, err := decodeNumber(i.Value)
-	p.Output = value
-	return p, err == nil
+	value, err := decodeNumber(final.Value)
+	operation.Output = value
+	return operation, err == nil
 }

@@ -16,11 +16,11 @@ func TestOverlappingLargeWrites(t *testing.T) {
 			porcupine.Operation{Input: Op{Kind: opBig, Arg: written}, Output: n, Call: at - 120, Return: at},
 			porcupine.Operation{Input: Op{Kind: opBigGet}, Output: written, Call: at + 1, Return: at + 2})
 	}
-	if got := porcupine.CheckOperationsTimeout(counterModel, calls, linearLimit); got != porcupine.Ok {
+	if got := porcupine.CheckOperationsTimeout(counterModel, calls, linearizabilityTimeout); got != porcupine.Ok {
 		t.Errorf("the verdict on a correct history is %s", got)
 	}
 	calls[len(calls)-1].Output = calls[len(calls)-3].Output
-	if got := porcupine.CheckOperationsTimeout(counterModel, calls, linearLimit); got != porcupine.Illegal {
+	if got := porcupine.CheckOperationsTimeout(counterModel, calls, linearizabilityTimeout); got != porcupine.Illegal {
 		t.Errorf("the verdict on a history with a stale read is %s", got)
 	}
 }

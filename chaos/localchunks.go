@@ -16,22 +16,22 @@ import (
 // crashStaged tests the local farm that a command starts in its own folder. It kills the command
 // after the command has staged chunks there, in temporary files, and repeats it. Then it damages
 // the chunks of that farm. The farm must report the damage, and a new run of the job must succeed.
-func crashStaged(ctx context.Context, x *run, r *rand.Rand) (string, error) {
-	j, err := x.newLargeJob(r)
+func crashStaged(ctx context.Context, h *harness, r *rand.Rand) (string, error) {
+	j, err := h.newLargeJob(r)
 	if err != nil {
 		return "", err
 	}
-	ctx, cancel := context.WithTimeout(ctx, 6*healthLimit)
+	ctx, cancel := context.WithTimeout(ctx, 6*healthTimeout)
 	defer cancel()
-	killed := x.localCommand(ctx, j.dir, j.localArgs(j.id)...)
+	killed := h.localCommand(ctx, j.dir, j.localArgs(j.id)...)
 	// The command dies at the first pass of this failpoint.
 	killed.Env = append(killed.Env, failpoint.Variable+"=upload.staged:1")
-	out, _ := killed.CombinedOutput() // the files prove the crash
+	out, _ := killed.CombinedOutput() // the command fails; the staged files show whether it died there
 	staged := len(j.localFiles("*", "staged-*"))
 	if staged == 0 {
 		return "", fmt.Errorf("the command has not died with staged files: %s", out)
 	}
-	if err := x.runLocally(ctx, j, j.id); err != nil {
+	if err := h.runLocally(ctx, j, j.id); err != nil {
 		return "", err
 	}
 
@@ -41,24 +41,24 @@ func crashStaged(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 			return "", err
 		}
 	}
-	out, err = x.localCommand(ctx, j.dir, "job", "results", "--out-dir", "damaged", j.id).CombinedOutput()
+	out, err = h.localCommand(ctx, j.dir, "job", "results", "--out-dir", "damaged", j.id).CombinedOutput()
 	if err == nil || !bytes.Contains(out, []byte("intact copy")) {
-		x.violate(promiseFiles, "a local farm does not report the damaged files of job %s: %v: %s", j.id, err, out)
+		h.violate(promiseFiles, "a local farm does not report the damaged files of job %s: %v: %s", j.id, err, out)
 	}
-	if err := x.runLocally(ctx, j, j.id+"-again"); err != nil {
+	if err := h.runLocally(ctx, j, j.id+"-again"); err != nil {
 		return "", err
 	}
 	return fmt.Sprintf("the command died with %d staged files, and %d chunks were damaged", staged, len(damaged)), os.RemoveAll(j.dir)
 }
 
 // runLocally runs a job on the local farm in its folder, and checks its outputs.
-func (x *run) runLocally(ctx context.Context, j *largeJob, id string) error {
-	if out, err := x.localCommand(ctx, j.dir, j.localArgs(id)...).CombinedOutput(); err != nil {
+func (h *harness) runLocally(ctx context.Context, j *largeJob, id string) error {
+	if out, err := h.localCommand(ctx, j.dir, j.localArgs(id)...).CombinedOutput(); err != nil {
 		return fmt.Errorf("job %s on a local farm: %w: %s", id, err, out)
 	}
-	x.compareOutputs(j, filepath.Join(j.dir, id))
+	h.compareOutputs(j, filepath.Join(j.dir, id))
 	if left := j.localFiles("*", "staged-*"); len(left) > 0 {
-		x.violate(promiseFiles, "a stopped local farm keeps the staged files %q", left)
+		h.violate(promiseFiles, "a stopped local farm keeps the staged files %q", left)
 	}
 	return nil
 }
@@ -73,9 +73,9 @@ func (j *largeJob) localArgs(id string) []string {
 	return append(args, "--", "dd", "if={}", "of={}.out", "bs=65536", "conv=swab")
 }
 
-// localFiles returns the files among the chunks of the job's local farm whose node and name match
-// two patterns.
-func (j *largeJob) localFiles(node, name string) []string {
-	paths, _ := filepath.Glob(filepath.Join(j.dir, datafolder.Local, node, chunkdir.Name, name)) // the patterns are valid
+// localFiles returns the files in the chunk folders of the job's local farm. The glob patterns
+// nodePattern and namePattern select the nodes and the files.
+func (j *largeJob) localFiles(nodePattern, namePattern string) []string {
+	paths, _ := filepath.Glob(filepath.Join(j.dir, datafolder.Local, nodePattern, chunkdir.Name, namePattern)) // the patterns are valid
 	return paths
 }

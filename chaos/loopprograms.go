@@ -12,14 +12,15 @@ const blockWidth = 32
 
 // loopProgram is an iterative computation of the list X.
 type loopProgram struct {
-	name   string
-	source string                            // follows loopLibrary; declares begin and advance
-	alone  func(n, rounds int) (x []float64) // computes all n elements in this process
+	name      string
+	source    string                            // follows loopLibrary; declares begin and advance
+	reference func(n, rounds int) (x []float64) // computes all n elements in this process
 }
 
 // loopLibrary has a halo exchange and an all-reduce. Their messages overwrite variables that the
-// cell of a round reads, so a message that arrives too early changes the result. The format verb
-// takes blockWidth.
+// cell of a round reads, so a message that arrives too early changes the result. A halo exchange
+// sends the edges of a member's block to its neighbours, and an all-reduce gives all members the
+// sum of their numbers. The format verb takes blockWidth.
 const loopLibrary = `import ("farm"; "sort")
 
 const width = %d
@@ -103,6 +104,7 @@ func round(earlier, agreed int) {
 }
 `
 
+// initialList returns the blocks that the function initial of loopLibrary creates, as one list.
 func initialList(n int) []float64 {
 	v := make([]float64, n)
 	for i := range v {
@@ -111,6 +113,7 @@ func initialList(n int) []float64 {
 	return v
 }
 
+// withZeroEdges is the function padded of loopLibrary, for the whole list.
 func withZeroEdges(v []float64) []float64 { return slices.Concat([]float64{0}, v, []float64{0}) }
 
 // dotByBlocks returns a scalar product as the all-reduce computes it.
@@ -125,7 +128,8 @@ func dotByBlocks(a, b []float64) (sum float64) {
 	return sum
 }
 
-var stencil = loopProgram{name: "stencil", alone: stencilAlone, source: `
+// stencil replaces each element by the mean of itself and its neighbours.
+var stencil = loopProgram{name: "stencil", reference: stencilReference, source: `
 func begin() {
 	X = initial()
 	exchange(X)
@@ -140,7 +144,7 @@ func advance() {
 }
 `}
 
-func stencilAlone(n, rounds int) []float64 {
+func stencilReference(n, rounds int) []float64 {
 	x := initialList(n)
 	for range rounds {
 		old := withZeroEdges(x)
@@ -154,8 +158,10 @@ func stencilAlone(n, rounds int) []float64 {
 // gradientPhases is the number of rounds for one iteration of conjugateGradient.
 const gradientPhases = 3
 
-// conjugateGradient solves Poisson's equation on a line.
-var conjugateGradient = loopProgram{name: "gradient", alone: gradientAlone, source: `
+// conjugateGradient solves Poisson's equation on a line. It uses the usual letters of that method:
+// r is the residual, p the search direction, q the product of the matrix and p, and rr the square
+// of r.
+var conjugateGradient = loopProgram{name: "gradient", reference: gradientReference, source: `
 var r, p, q []float64
 var rr float64
 
@@ -198,7 +204,7 @@ func advance() {
 }
 `}
 
-func gradientAlone(n, rounds int) []float64 {
+func gradientReference(n, rounds int) []float64 {
 	x, q := make([]float64, n), make([]float64, n)
 	r, p := initialList(n), initialList(n)
 	for range rounds / gradientPhases {
@@ -222,7 +228,7 @@ func gradientAlone(n, rounds int) []float64 {
 
 // pageRank ranks pages with two links each. Every seventh page has none, and shares its rank with
 // all. The damping is weak, so that a wrong round still shows at the end.
-var pageRank = loopProgram{name: "pagerank", alone: pageRankAlone, source: `
+var pageRank = loopProgram{name: "pagerank", reference: pageRankReference, source: `
 var inbox = map[int][]float64{}
 
 func Receive(from int, shares []float64) { inbox[from] = shares }
@@ -272,8 +278,9 @@ func advance() {
 }
 `}
 
-func pageRankAlone(n, rounds int) []float64 {
+func pageRankReference(n, rounds int) []float64 {
 	x, isDangling := initialList(n), make([]float64, n)
+	// isDangling is 1 for a page without links, so its product with x is the rank that all share.
 	for page := 0; page < n; page += 7 {
 		isDangling[page] = 1
 	}

@@ -29,22 +29,19 @@ const (
 	eachRound = "1ms"
 )
 
-// faultFunc injects a fault, and describes it.
-type faultFunc = func(context.Context, *run, *rand.Rand) (string, error)
-
 // loopRun is one run of a program.
 type loopRun struct {
-	clientJob
-	selection string
+	clientJob        // only for its client process and folder
+	selection string // pattern of the group's namespaces
 	group     *tasks.View
 	rounds    int // of each loop
 	done      int // rounds of the earlier loops
 }
 
 // duringLoops returns the fault that runs a program, with one loop for each kill.
-func duringLoops(p loopProgram, kills ...faultFunc) faultFunc {
-	return func(ctx context.Context, x *run, r *rand.Rand) (string, error) {
-		l, err := beginProgram(ctx, x, p)
+func duringLoops(program loopProgram, kills ...faultFunc) faultFunc {
+	return func(ctx context.Context, h *harness, r *rand.Rand) (string, error) {
+		l, err := beginProgram(ctx, h, program)
 		if err != nil {
 			return "", err
 		}
@@ -56,27 +53,29 @@ func duringLoops(p loopProgram, kills ...faultFunc) faultFunc {
 			}
 			killedIn = append(killedIn, round)
 		}
-		return fmt.Sprintf("kills in the rounds %v of %d", killedIn, l.done), l.compare(ctx, p)
+		return fmt.Sprintf("kills in the rounds %v of %d", killedIn, l.done), l.compare(ctx, program)
 	}
 }
 
-func beginProgram(ctx context.Context, x *run, p loopProgram) (l *loopRun, err error) {
-	contexts := x.scenario.contexts // the number of members, each a namespace
-	l = &loopRun{clientJob: clientJob{x: x, name: fmt.Sprint(p.name, x.lastNumber.Add(1))}}
-	l.selection = fmt.Sprintf("%s-{0..%d}", l.name, contexts-1)
-	// Whole iterations of conjugateGradient, for each program.
-	l.rounds = gradientPhases * max(loopParts/contexts/gradientPhases, minLoopIterations)
-	if l.group, err = l.farm().Select(ctx, l.selection); err != nil {
+// beginProgram creates the group, and runs the function begin of the program in each member.
+func beginProgram(ctx context.Context, h *harness, program loopProgram) (l *loopRun, err error) {
+	groupSize := h.scenario.groupSize
+	l = &loopRun{clientJob: clientJob{harness: h, name: fmt.Sprint(program.name, h.lastNumber.Add(1))}}
+	l.selection = fmt.Sprintf("%s-{0..%d}", l.name, groupSize-1)
+	// conjugateGradient can be compared only after whole iterations. All programs use its rounds.
+	l.rounds = gradientPhases * max(loopParts/groupSize/gradientPhases, minLoopIterations)
+	if l.group, err = l.farmClient().Select(ctx, l.selection); err != nil {
 		return nil, err
 	}
-	source := fmt.Sprintf(loopLibrary, blockWidth) + p.source + "begin()"
-	if _, err := l.group.Run(ctx, x.load.withEngine(tasks.Task{Source: source})); err != nil {
+	source := fmt.Sprintf(loopLibrary, blockWidth) + program.source + "begin()"
+	if _, err := l.group.Run(ctx, h.load.withEngine(tasks.Task{Source: source})); err != nil {
 		return nil, err
 	}
 	return l, os.MkdirAll(l.path(""), 0o700)
 }
 
-// loop runs one loop, and returns the round of the kill. The first loop ends by a vote.
+// loop runs one loop, and returns the round of the kill. The first loop ends by a vote of its
+// members, and the later ones at their limit of rounds.
 func (l *loopRun) loop(ctx context.Context, kill faultFunc, r *rand.Rand) (killedIn int, err error) {
 	limit, agreed := l.rounds, 0 // agreed is the round in which all members vote to stop, or 0
 	if l.done == 0 {
@@ -87,24 +86,27 @@ func (l *loopRun) loop(ctx context.Context, kill faultFunc, r *rand.Rand) (kille
 	if err := l.spawn(nil, args...); err != nil {
 		return 0, err
 	}
-	defer func() { _ = l.client.terminate(syscall.SIGKILL, stopLimit) }()
-	if killedIn, err = l.awaitRound(ctx, l.done+1+r.IntN(l.rounds/2)); err != nil {
+	defer func() { _ = l.client.terminate(syscall.SIGKILL, stopTimeout) }()
+	killRound := l.done + 1 + r.IntN(l.rounds/2) // in the first half of the loop
+	if killedIn, err = l.awaitRound(ctx, killRound); err != nil {
 		return 0, err
 	}
-	if err := l.client.terminate(syscall.SIGKILL, stopLimit); err != nil {
+	if err := l.client.terminate(syscall.SIGKILL, stopTimeout); err != nil {
 		return 0, err
 	}
-	if _, err := kill(ctx, l.x, r); err != nil {
+	if _, err := kill(ctx, l.harness, r); err != nil {
 		return 0, err
 	}
+	// The loop must end without its client.
 	l.done += l.rounds
 	if _, err := l.awaitRound(ctx, l.done); err != nil {
 		return 0, err
 	}
+	// The same command must find the finished loop, and succeed.
 	if err := l.spawn(nil, args...); err != nil {
 		return 0, err
 	}
-	if err := l.x.waitUntil(ctx, "the client ends", l.client.hasExited); err != nil {
+	if err := l.harness.waitUntil(ctx, "the client ends", l.client.hasExited); err != nil {
 		return 0, err
 	}
 	if code, _ := l.client.exitStatus(); code != 0 {
@@ -117,7 +119,7 @@ func (l *loopRun) loop(ctx context.Context, kill faultFunc, r *rand.Rand) (kille
 // change of that context renews the time limit, because a large all-reduce takes minutes on a busy
 // machine.
 func (l *loopRun) awaitRound(ctx context.Context, goal int) (reached int, err error) {
-	first := l.farm().Namespace(l.group.Names()[0])
+	first := l.farmClient().Namespace(l.group.Names()[0])
 	var version uint64
 	hasChanged := func() bool {
 		info, err := first.Show(ctx)
@@ -130,27 +132,27 @@ func (l *loopRun) awaitRound(ctx context.Context, goal int) (reached int, err er
 		return isNew
 	}
 	for reached < goal && err == nil {
-		err = l.x.waitUntil(ctx, fmt.Sprintf("%s passes round %d", l.name, reached), hasChanged)
+		err = l.harness.waitUntil(ctx, fmt.Sprintf("%s passes round %d", l.name, reached), hasChanged)
 	}
 	return reached, err
 }
 
 // compare compares the result with the result of one process.
-func (l *loopRun) compare(ctx context.Context, p loopProgram) error {
+func (l *loopRun) compare(ctx context.Context, program loopProgram) error {
 	got, err := tasks.DeclareVar[[]float64]("X").Gather(ctx, l.group)
 	if err != nil {
 		return err
 	}
-	want := p.alone(len(l.group.Names())*blockWidth, l.done)
+	want := program.reference(len(l.group.Names())*blockWidth, l.done)
 	if len(got) != len(want) {
 		return fmt.Errorf("%s has %d elements, and not %d", l.selection, len(got), len(want))
 	}
 	for i := range want {
 		if math.Float64bits(got[i]) != math.Float64bits(want[i]) || math.IsNaN(got[i]) {
-			l.x.violate(promiseOutcome, "%s: element %d is %v after %d rounds, but %v in one process", l.selection, i, got[i], l.done, want[i])
+			l.harness.violate(promiseOutcome, "%s: element %d is %v after %d rounds, but %v in one process", l.selection, i, got[i], l.done, want[i])
 			return nil
 		}
 	}
-	l.x.checked("%s: after %d rounds, each bit is as in one process", l.selection, l.done)
+	l.harness.recordCheck("%s: after %d rounds, each bit is as in one process", l.selection, l.done)
 	return nil
 }

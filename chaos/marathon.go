@@ -10,14 +10,14 @@ import (
 	"farm/tasks"
 )
 
-// A marathon is a long task that saves a checkpoint after each step. The checkpoint lists the
-// attempt that made each step, and the task returns this list. Its first attempt never ends, so a
-// fault cannot come too late.
+// checkpointTaskSource is the cell of the long task that the faults of machines.go interrupt. The
+// task saves a checkpoint after each step. The checkpoint lists the attempt that made each step,
+// and the task returns this list. Its first attempt never ends, so a fault cannot come too late.
 //
 // After each save it reports the step and the attempt as its progress, which tells the harness that
 // farm has acknowledged the step. Before each save it loads the checkpoint again, to notice if
-// another attempt has replaced it.
-const marathonSource = `import (
+// another attempt has replaced it. The format verbs take quickSteps and laterSteps.
+const checkpointTaskSource = `import (
 	"farm"
 	"fmt"
 	"time"
@@ -55,102 +55,106 @@ const (
 	warmUpSteps = 3 // steps before a fault
 )
 
-// marathon is the harness's view of one such task.
-type marathon struct {
-	task    *tasks.Submitted
-	machine *machine    // runs the first attempt
-	info    *tasks.Info // newest state
-	saved   []int       // attempt of each acknowledged step; 0 if the harness has missed the step
+// checkpointTask is the harness's view of one such task.
+type checkpointTask struct {
+	handle     *tasks.Submitted
+	machine    *machine    // runs the first attempt
+	info       *tasks.Info // newest state
+	ackedSteps []int       // attempt of each acknowledged step; 0 if the harness has missed the step
 }
 
-// observe asks for the state of the task, and reports whether farm has answered.
-func (m *marathon) observe(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, askLimit)
+// refresh asks for the state of the task, and reports whether farm has answered.
+func (t *checkpointTask) refresh(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	i, err := m.task.Get(ctx)
+	info, err := t.handle.Get(ctx)
 	if err != nil {
 		return false
 	}
-	m.info = i
-	if i.Progress != nil && i.Progress.Done > int64(len(m.saved)) {
-		m.saved = append(m.saved, make([]int, int(i.Progress.Done)-len(m.saved))...)
-		m.saved[len(m.saved)-1] = int(i.Progress.Total) // the task reports its attempt as the total
+	t.info = info
+	if info.Progress != nil && info.Progress.Done > int64(len(t.ackedSteps)) {
+		// The progress shows only the newest step, so the steps before it get the attempt 0.
+		t.ackedSteps = append(t.ackedSteps, make([]int, int(info.Progress.Done)-len(t.ackedSteps))...)
+		t.ackedSteps[len(t.ackedSteps)-1] = int(info.Progress.Total) // the task reports its attempt as the total
 	}
 	return true
 }
 
-// moved reports whether the first attempt is over.
-func (m *marathon) moved() bool { return m.info.Attempt > 1 || m.info.State.Final() }
+// firstAttemptIsOver reports whether the first attempt is over.
+func (t *checkpointTask) firstAttemptIsOver() bool { return t.info.Attempt > 1 || t.info.State.Final() }
 
-// startMarathon returns a marathon whose first attempt has saved some steps.
-func (x *run) startMarathon(ctx context.Context) (*marathon, error) {
+// startCheckpointTask returns a long task whose first attempt has saved some steps.
+func (h *harness) startCheckpointTask(ctx context.Context) (*checkpointTask, error) {
 	const tries = 20 // a machine may give the first attempt back before it begins
-	cl := x.load.clients[0]
+	client := h.client()
 	for range tries {
-		name := fmt.Sprint("marathon-", x.lastNumber.Add(1))
-		if err := x.load.createNamespace(ctx, cl, name, map[string]any{"n": 0}); err != nil {
+		name := fmt.Sprint("marathon-", h.lastNumber.Add(1))
+		if err := h.load.createNamespace(ctx, client, name, map[string]any{"n": 0}); err != nil {
 			return nil, err
 		}
-		task, err := cl.Submit(ctx, x.load.withEngine(tasks.Task{ID: name, Namespace: name, Source: fmt.Sprintf(marathonSource, quickSteps, laterSteps)}))
+		task, err := client.Submit(ctx, h.load.withEngine(tasks.Task{ID: name, Namespace: name, Source: fmt.Sprintf(checkpointTaskSource, quickSteps, laterSteps)}))
 		if err != nil {
 			return nil, err
 		}
-		m := &marathon{task: task}
-		if err := x.waitUntil(ctx, "the long task saves checkpoints", func() bool { return m.observe(ctx) && (m.moved() || len(m.saved) >= warmUpSteps) }); err != nil {
+		longTask := &checkpointTask{handle: task}
+		if err := h.waitUntil(ctx, "the long task saves checkpoints", func() bool {
+			return longTask.refresh(ctx) && (longTask.firstAttemptIsOver() || len(longTask.ackedSteps) >= warmUpSteps)
+		}); err != nil {
 			return nil, err
 		}
-		machines := x.cluster.runningMachines()
-		if i := slices.IndexFunc(machines, func(o *machine) bool { return o.name == m.info.Worker }); i >= 0 && !m.moved() {
-			m.machine = machines[i]
-			return m, nil
+		machines := h.cluster.runningMachines()
+		if i := slices.IndexFunc(machines, func(o *machine) bool { return o.name == longTask.info.Worker }); i >= 0 && !longTask.firstAttemptIsOver() {
+			longTask.machine = machines[i]
+			return longTask, nil
 		}
-		if _, err := x.checkMarathon(ctx, m); err != nil {
+		// The task has left its first attempt too early. Check it anyway, and try again.
+		if _, err := h.verifyCheckpointTask(ctx, longTask); err != nil {
 			return nil, err
 		}
 	}
 	return nil, fmt.Errorf("none of %d long tasks stayed in its first attempt", tries)
 }
 
-// awaitMove waits until a later attempt of a marathon has saved a step or has ended.
-func (x *run) awaitMove(ctx context.Context, m *marathon) error {
-	err := x.waitUntil(ctx, "another machine continues task "+m.task.ID, func() bool {
-		return m.observe(ctx) && (m.info.State.Final() || m.saved[len(m.saved)-1] > 1)
+// awaitMove waits until a later attempt of a long task has saved a step or has ended.
+func (h *harness) awaitMove(ctx context.Context, task *checkpointTask) error {
+	err := h.waitUntil(ctx, "another machine continues task "+task.handle.ID, func() bool {
+		return task.refresh(ctx) && (task.info.State.Final() || task.ackedSteps[len(task.ackedSteps)-1] > 1)
 	})
 	if err != nil && ctx.Err() == nil {
-		x.violate(promiseLive, "%v", err)
+		h.violate(promiseLive, "%v", err)
 	}
 	return err
 }
 
-// checkMarathon waits for the end of a marathon. Its result must have each acknowledged step, and
-// it must have changed its namespace once.
-func (x *run) checkMarathon(ctx context.Context, m *marathon) (evidence string, err error) {
-	id := m.task.ID
-	if err := x.waitUntil(ctx, "task "+id+" ends", func() bool { return m.observe(ctx) && m.info.State.Final() }); err != nil {
-		x.violate(promiseLive, "%v", err)
+// verifyCheckpointTask waits for the end of a long task. Its result must have each acknowledged
+// step, and it must have changed its namespace once.
+func (h *harness) verifyCheckpointTask(ctx context.Context, task *checkpointTask) (evidence string, err error) {
+	id := task.handle.ID
+	if err := h.waitUntil(ctx, "task "+id+" ends", func() bool { return task.refresh(ctx) && task.info.State.Final() }); err != nil {
+		h.violate(promiseLive, "%v", err)
 		return "", err
 	}
 	var steps []int
-	if err := errors.Join(m.info.Err(), m.info.Decode(&steps)); err != nil {
-		x.violate(promiseWork, "task %s failed: %v, causes %q", id, m.info.Err(), m.info.Causes)
+	if err := errors.Join(task.info.Err(), task.info.Decode(&steps)); err != nil {
+		h.violate(promiseWork, "task %s failed: %v, causes %q", id, task.info.Err(), task.info.Causes)
 		return "", fmt.Errorf("task %s: %w", id, err)
 	}
-	if problem := stepsProblem(steps, m.saved, m.info.Attempt); problem != "" {
-		x.violate(promiseWork, "task %s returned the steps %v: %s", id, steps, problem)
+	if problem := stepsProblem(steps, task.ackedSteps, task.info.Attempt); problem != "" {
+		h.violate(promiseWork, "task %s returned the steps %v: %s", id, steps, problem)
 	}
 	var n int
-	if err := x.load.clients[0].Namespace(m.info.Namespace).Get(ctx, "n", &n); err != nil {
+	if err := h.client().Namespace(task.info.Namespace).Get(ctx, "n", &n); err != nil {
 		return "", err
 	}
 	if n != 1 {
-		x.violate(promiseOnce, "task %s changed its namespace %d times", id, n)
+		h.violate(promiseOnce, "task %s changed its namespace %d times", id, n)
 	}
-	return fmt.Sprintf("attempt %d of the long task continued after step %d", m.info.Attempt, slices.Index(steps, m.info.Attempt)), nil
+	return fmt.Sprintf("attempt %d of the long task continued after step %d", task.info.Attempt, slices.Index(steps, task.info.Attempt)), nil
 }
 
-// stepsProblem compares the steps that a marathon has returned with the acknowledged ones in saved.
-// Both lists have the attempt of each step, and last is the final attempt. It returns a description
-// of a contradiction, or "".
+// stepsProblem compares the steps that a long task has returned with the acknowledged ones in
+// saved. Both lists have the attempt of each step, and last is the final attempt. It returns a
+// description of a contradiction, or "".
 func stepsProblem(steps, saved []int, last int) string {
 	switch {
 	case !slices.IsSorted(steps):
@@ -166,7 +170,7 @@ func stepsProblem(steps, saved []int, last int) string {
 	return ""
 }
 
-// A map runs beside each marathon. Its fold lists the results in the order of the inputs.
+// A map runs beside each long task. Its fold lists the results in the order of the inputs.
 const (
 	foldedInputs = 24
 	foldedSource = `import "time"
@@ -182,38 +186,40 @@ func Collect(i int) { seen = append(seen, i) }`
 
 // startFoldedMap submits a map with a fold, and returns its ID, which is also the namespace of the
 // fold.
-func (x *run) startFoldedMap(ctx context.Context) (string, error) {
-	cl, id := x.load.clients[0], fmt.Sprint("folded-", x.lastNumber.Add(1))
-	if _, err := cl.Run(ctx, x.load.withEngine(tasks.Task{Namespace: id, Source: foldSource})); err != nil {
+func (h *harness) startFoldedMap(ctx context.Context) (string, error) {
+	client, id := h.client(), fmt.Sprint("folded-", h.lastNumber.Add(1))
+	if _, err := client.Run(ctx, h.load.withEngine(tasks.Task{Namespace: id, Source: foldSource})); err != nil {
 		return "", err
 	}
-	spec := tasks.Map{ID: id, Source: foldedSource, Call: "Slow", FoldNamespace: id, FoldCall: "Collect", Chunk: 2, Engine: x.load.engine}
-	_, err := cl.Map(spec, func(yield func(json.RawMessage, error) bool) {
-		for i := 0; i < foldedInputs && yield(fmt.Append(nil, i), nil); {
-			i++
+	spec := tasks.Map{ID: id, Source: foldedSource, Call: "Slow", FoldNamespace: id, FoldCall: "Collect", Chunk: 2, Engine: h.load.engine}
+	_, err := client.Map(spec, func(yield func(json.RawMessage, error) bool) {
+		for i := range foldedInputs {
+			if !yield(fmt.Append(nil, i), nil) {
+				return
+			}
 		}
 	}).Submit(ctx)
 	return id, err
 }
 
 // checkFoldedMap checks that the fold has received each result once, and in order.
-func (x *run) checkFoldedMap(ctx context.Context, id string) error {
-	limited, cancel := context.WithTimeout(ctx, healthLimit)
+func (h *harness) checkFoldedMap(ctx context.Context, id string) error {
+	limited, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
-	cl := x.load.clients[0]
-	if j, err := cl.JobHandle(id).Wait(limited); err != nil || j.State != "succeeded" {
-		x.violate(promiseLive, "job %s did not succeed: %+v, %v", id, j, err)
+	client := h.client()
+	if j, err := client.JobHandle(id).Wait(limited); err != nil || j.State != "succeeded" {
+		h.violate(promiseLive, "job %s did not succeed: %+v, %v", id, j, err)
 		return ctx.Err()
 	}
 	var seen, want []int
-	if err := cl.Namespace(id).Get(limited, "seen", &seen); err != nil {
+	if err := client.Namespace(id).Get(limited, "seen", &seen); err != nil {
 		return err
 	}
 	for i := range foldedInputs {
 		want = append(want, i)
 	}
 	if !slices.Equal(seen, want) {
-		x.violate(promiseOnce, "the fold of job %s has received %v, want %v", id, seen, want)
+		h.violate(promiseOnce, "the fold of job %s has received %v, want %v", id, seen, want)
 	}
 	return nil
 }

@@ -14,32 +14,42 @@ import (
 	"time"
 )
 
-// client is the name of the harness's clients in a link.
-const client = "client"
+// This file has the TCP proxies in front of the nodes. A proxy finds out which process has opened a
+// connection, and applies the rule of that link to each packet. A packet here is the data of one
+// read from the connection.
+
+// clientEndpoint is the name of the harness's clients in a link.
+const clientEndpoint = "client"
 
 // link is one direction of a connection. Each end is a node ID, the name of a machine, or the
-// constant client.
+// constant clientEndpoint.
 type link struct{ from, to string }
 
-// rule describes the faults of a link. When a rule ends, the delayed data arrives, as if a
+// linkRule describes the faults of a link. When a rule ends, the delayed data arrives, as if a
 // real network had sent it again.
-type rule struct {
+type linkRule struct {
 	cut    bool          // hold all data back
 	refuse bool          // close existing and new connections
 	delay  time.Duration // additional latency
 	jitter time.Duration // maximum random addition to delay
 	rate   int           // bytes per second; 0 means no limit
-	loss   float64       // fraction of chunks that arrive late, by the duration retransmit
-	reset  float64       // fraction of chunks that break the connection
+	loss   float64       // fraction of packets that arrive late, by retransmitDelay
+	reset  float64       // fraction of packets that break the connection
+}
+
+// cutOrRefuse returns one of the two rules that disconnect a link, at random.
+func cutOrRefuse(r *rand.Rand) linkRule {
+	cut := r.IntN(2) == 0
+	return linkRule{cut: cut, refuse: !cut}
 }
 
 const (
-	retransmit = 200 * time.Millisecond
-	chunkBytes = 32 << 10
-	apiPort    = 7401
-	raftPort   = 7400
-	proxyFrom  = 100 // difference between the host numbers of a proxy and its node
-	maxHosts   = 90
+	retransmitDelay = 200 * time.Millisecond
+	packetBytes     = 32 << 10
+	apiPort         = 7401
+	raftPort        = 7400
+	proxyHostOffset = 100 // difference between the host numbers of a proxy and its node
+	maxHosts        = 90  // the addresses of the nodes stay below 99, which newNetwork uses
 )
 
 // network contains the proxies of a cluster and the rules of their links. Each node and each
@@ -50,14 +60,14 @@ type network struct {
 	pids   func() []int         // returns the processes of all nodes and machines
 
 	mu        sync.Mutex
-	rules     map[link]rule
+	rules     map[link]linkRule
 	changed   chan struct{} // closed and replaced when the rules change
 	pipes     map[*pipe]bool
 	closed    bool
 	listeners []net.Listener
 	running   sync.WaitGroup
 
-	stalls, resets atomic.Int64 // chunks that rule.loss has delayed, and rule.reset has broken
+	stalls, resets atomic.Int64 // packets that linkRule.loss has delayed, and linkRule.reset has broken
 }
 
 // newNetwork reserves an unused part of the loopback network.
@@ -66,7 +76,7 @@ func newNetwork(pids func() []int, owner func(int) string) (*network, error) {
 		prefix := fmt.Sprintf("127.%d.%d.", 1+rand.N(250), rand.N(250))
 		l, err := net.Listen("tcp", prefix+"99:"+strconv.Itoa(apiPort)) // this listener reserves the prefix until close
 		if err == nil {
-			n := &network{prefix: prefix, owner: owner, pids: pids, rules: map[link]rule{}, changed: make(chan struct{}), pipes: map[*pipe]bool{}}
+			n := &network{prefix: prefix, owner: owner, pids: pids, rules: map[link]linkRule{}, changed: make(chan struct{}), pipes: map[*pipe]bool{}}
 			n.listeners = append(n.listeners, l)
 			return n, nil
 		}
@@ -77,7 +87,8 @@ func newNetwork(pids func() []int, owner func(int) string) (*network, error) {
 func (n *network) nodeAddr(host, port int) string {
 	return fmt.Sprintf("%s%d:%d", n.prefix, host+1, port)
 }
-func (n *network) proxyAddr(host, port int) string { return n.nodeAddr(host+proxyFrom, port) }
+
+func (n *network) proxyAddr(host, port int) string { return n.nodeAddr(host+proxyHostOffset, port) }
 
 // serve starts a proxy for one port of the node with the ID "to".
 func (n *network) serve(to string, host, port int) error {
@@ -101,12 +112,12 @@ func (n *network) serve(to string, host, port int) error {
 	return nil
 }
 
-// set applies a rule to links. The zero rule removes their present rule.
-func (n *network) set(r rule, links ...link) {
+// setRule applies a rule to links. The zero rule removes their present rule.
+func (n *network) setRule(r linkRule, links ...link) {
 	n.mu.Lock()
 	for _, l := range links {
 		n.rules[l] = r
-		if r == (rule{}) {
+		if r == (linkRule{}) {
 			delete(n.rules, l)
 		}
 	}
@@ -128,12 +139,13 @@ func (n *network) set(r rule, links ...link) {
 func (n *network) heal() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.rules = map[link]rule{}
+	n.rules = map[link]linkRule{}
 	close(n.changed)
 	n.changed = make(chan struct{})
 }
 
-func (n *network) rule(l link) (rule, <-chan struct{}) {
+// rule returns the rule of a link, and a channel that is closed when any rule changes.
+func (n *network) rule(l link) (linkRule, <-chan struct{}) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.rules[l], n.changed
@@ -150,7 +162,7 @@ func (n *network) close() {
 	}
 	close(n.changed)
 	n.changed = make(chan struct{})
-	n.rules = map[link]rule{}
+	n.rules = map[link]linkRule{}
 	n.mu.Unlock()
 	n.running.Wait()
 }
@@ -158,14 +170,14 @@ func (n *network) close() {
 // pipe is one connection through a proxy.
 type pipe struct {
 	link
-	in, out net.Conn
+	in, out net.Conn // from the caller, and to the node
 	once    sync.Once
-	gone    chan struct{}
+	closed  chan struct{}
 }
 
 func (p *pipe) close() {
 	p.once.Do(func() {
-		close(p.gone)
+		close(p.closed)
 		p.in.Close()
 		if p.out != nil {
 			p.out.Close()
@@ -173,11 +185,13 @@ func (p *pipe) close() {
 	})
 }
 
+// connect serves an accepted connection until it ends. It forwards the connection to the node with
+// the ID "to", which listens at the address target.
 func (n *network) connect(in *net.TCPConn, to, target string) {
-	p := &pipe{link: link{n.openedBy(in), to}, in: in, gone: make(chan struct{})}
+	p := &pipe{link: link{n.openedBy(in), to}, in: in, closed: make(chan struct{})}
 	defer p.close()
 	back := link{p.to, p.from}
-	if !n.pass(p, p.link, 0) || !n.pass(p, back, 0) { // the packets that open a connection obey the rules too
+	if !n.applyRule(p, p.link, 0) || !n.applyRule(p, back, 0) { // the packets that open a connection obey the rules too
 		return
 	}
 	out, err := net.DialTimeout("tcp", target, 2*time.Second)
@@ -194,22 +208,22 @@ func (n *network) connect(in *net.TCPConn, to, target string) {
 	n.pipes[p] = true
 	n.mu.Unlock()
 	var both sync.WaitGroup
-	both.Go(func() { n.copy(p, out, in, p.link) })
-	both.Go(func() { n.copy(p, in, out, back) })
+	both.Go(func() { n.forward(p, out, in, p.link) })
+	both.Go(func() { n.forward(p, in, out, back) })
 	both.Wait()
 	n.mu.Lock()
 	delete(n.pipes, p)
 	n.mu.Unlock()
 }
 
-// copy forwards the data of one direction until a connection or the link breaks.
-func (n *network) copy(p *pipe, to io.Writer, from io.Reader, l link) {
+// forward forwards the data of one direction until a connection or the link breaks.
+func (n *network) forward(p *pipe, to io.Writer, from io.Reader, l link) {
 	defer p.close()
-	b := make([]byte, chunkBytes)
+	b := make([]byte, packetBytes)
 	for {
 		size, err := from.Read(b)
 		if size > 0 {
-			if !n.pass(p, l, size) {
+			if !n.applyRule(p, l, size) {
 				return
 			}
 			if _, err := to.Write(b[:size]); err != nil {
@@ -222,52 +236,53 @@ func (n *network) copy(p *pipe, to io.Writer, from io.Reader, l link) {
 	}
 }
 
-// pass delays a chunk, the data of one read from a connection, according to the rule of its link.
-// It returns false if the connection is broken or must break.
-func (n *network) pass(p *pipe, l link, size int) bool {
+// applyRule delays a packet of the given size according to the rule of its link. It returns false
+// if the connection is broken or must break. The size 0 stands for the opening of the connection.
+func (n *network) applyRule(p *pipe, l link, size int) bool {
 	r, changed := n.rule(l)
-	for ; r.cut; r, changed = n.rule(l) {
+	for r.cut {
 		select {
 		case <-changed:
-		case <-p.gone:
+			r, changed = n.rule(l)
+		case <-p.closed:
 			return false
 		}
 	}
 	if r.refuse {
 		return false
 	}
-	d := r.delay
+	delay := r.delay
 	if r.jitter > 0 {
-		d += rand.N(r.jitter)
+		delay += rand.N(r.jitter)
 	}
 	if r.rate > 0 {
-		d += time.Duration(size) * time.Second / time.Duration(r.rate)
+		delay += time.Duration(size) * time.Second / time.Duration(r.rate)
 	}
 	if size > 0 && rand.Float64() < r.loss {
 		n.stalls.Add(1)
-		d += retransmit
+		delay += retransmitDelay
 	}
 	if size > 0 && rand.Float64() < r.reset {
 		n.resets.Add(1)
 		return false
 	}
-	if d == 0 {
+	if delay == 0 {
 		return true
 	}
 	select {
-	case <-time.After(d):
+	case <-time.After(delay):
 		return true
-	case <-p.gone:
+	case <-p.closed:
 		return false
 	}
 }
 
-// openedBy returns the node or machine that opened a connection to a proxy, or the constant client.
-// It looks for the socket's inode among the open files of their processes.
+// openedBy returns the node or machine that opened a connection to a proxy, or clientEndpoint. It
+// looks for the socket's inode among the open files of their processes.
 func (n *network) openedBy(c *net.TCPConn) string {
 	inode := socketInode(c.RemoteAddr().(*net.TCPAddr), c.LocalAddr().(*net.TCPAddr))
 	if inode == "" {
-		return client
+		return clientEndpoint
 	}
 	want := "socket:[" + inode + "]"
 	for _, pid := range n.pids() {
@@ -278,5 +293,5 @@ func (n *network) openedBy(c *net.TCPConn) string {
 			}
 		}
 	}
-	return client
+	return clientEndpoint
 }

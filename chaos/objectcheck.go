@@ -21,79 +21,79 @@ import (
 // The methods that messages call: Ring by the named timer, Wake by a timer without a name, Serve by
 // a request, and Hear by its reply.
 const (
-	lineRing  = objectType + "Ring"
-	lineWake  = objectType + "Wake"
-	lineServe = objectType + "Serve"
-	lineHear  = objectType + "Hear"
+	methodRing  = objectType + "Ring"
+	methodWake  = objectType + "Wake"
+	methodServe = objectType + "Serve"
+	methodHear  = objectType + "Hear"
 )
 
-// life is the log of an object, from its first call to its removal or to the end of the run.
-type life struct {
+// objectLog is the log of an object, from its first call to its removal or to the end of the run.
+type objectLog struct {
 	Namespace string   `json:"namespace"`
 	Log       []string `json:"log"`
 }
 
 // invocation is a committed method, with the number of the client's call that has caused it.
 type invocation struct {
-	method string
-	op     int
+	method   string
+	opNumber int
 }
 
 // checkObjects waits for the last timer, and compares the logs of all objects with the history.
-func (x *run) checkObjects(ctx context.Context, cl *tasks.Client, ops []*Op, ends map[string]*tasks.Info) error {
-	if !x.scenario.deploys {
+func (h *harness) checkObjects(ctx context.Context, client *tasks.Client, ops []*Op, finalStates map[string]*tasks.Info) error {
+	if !h.scenario.deploys {
 		return nil
 	}
-	err := x.waitUntil(ctx, "all timers, requests and replies have run", func() bool {
-		q, err := cl.Queue(ctx, tasks.DefaultQueue)
+	err := h.waitUntil(ctx, "all timers, requests and replies have run", func() bool {
+		q, err := client.Queue(ctx, tasks.DefaultQueue)
 		return err == nil && q.Waiting+q.Running+q.Delayed == 0
 	})
 	if err != nil && ctx.Err() == nil { // the logs show which ones are missing
-		x.violate(promiseLive, "%v", err)
+		h.violate(promiseLive, "%v", err)
 	}
-	succeeded := func(o *Op) bool { return ends[o.Task] != nil && ends[o.Task].State == tasks.Succeeded }
-	lives, err := readLiving(ctx, cl)
+	succeeded := func(op *Op) bool { return hasSucceeded(finalStates[op.Task]) }
+	objects, err := readObjectLogs(ctx, client)
 	if err != nil {
 		return err
 	}
 	removals := 0
-	for _, o := range ops {
-		if o.Kind != opClose || !succeeded(o) {
+	for _, op := range ops {
+		if op.Kind != opClose || !succeeded(op) {
 			continue
 		}
-		l := life{Namespace: o.Namespace}
+		object := objectLog{Namespace: op.Namespace}
 		// Close returns the log of the removed object.
-		if err := ends[o.Task].Decode(&l.Log); err != nil {
+		if err := finalStates[op.Task].Decode(&object.Log); err != nil {
 			return err
 		}
-		lives = append(lives, l)
+		objects = append(objects, object)
 		removals++
 	}
-	a := objectAudit{ops: ops, succeeded: succeeded, phases: x.service.phases, violate: x.violate}
-	a.check(lives)
-	x.checked("%d reads of objects ran the present version", a.checkReads())
-	x.checked("%d versions and %d removals: %d timers and %d replies ran once, and no method of an old version committed",
-		len(x.service.switches), removals, a.counts[lineRing]+a.counts[lineWake], a.counts[lineHear])
-	b, err := json.MarshalIndent(lives, "", " ")
-	return errors.Join(err, writeFiles(x.dir, map[string][]byte{"objects.json": b}))
+	audit := objectAudit{ops: ops, succeeded: succeeded, phases: h.service.phases, violate: h.violate}
+	audit.check(objects)
+	h.recordCheck("%d reads of objects ran the present version", audit.checkReads())
+	h.recordCheck("%d versions and %d removals: %d timers and %d replies ran once, and no method of an old version committed",
+		len(h.service.switches), removals, audit.counts[methodRing]+audit.counts[methodWake], audit.counts[methodHear])
+	b, err := json.MarshalIndent(objects, "", " ")
+	return errors.Join(err, writeFiles(h.dir, map[string][]byte{"objects.json": b}))
 }
 
-// readLiving returns the logs of the objects that exist.
-func readLiving(ctx context.Context, cl *tasks.Client) (lives []life, err error) {
+// readObjectLogs returns the logs of the objects that exist.
+func readObjectLogs(ctx context.Context, client *tasks.Client) (objects []objectLog, err error) {
 	for _, pattern := range []string{objectPattern, probePattern} {
-		list, err := cl.Namespaces(ctx, pattern)
+		list, err := client.Namespaces(ctx, pattern)
 		if err != nil {
 			return nil, err
 		}
 		for _, ns := range list {
-			l := life{Namespace: ns.Name}
-			if err := cl.Namespace(ns.Name).Get(ctx, "Log", &l.Log); err != nil {
+			object := objectLog{Namespace: ns.Name}
+			if err := client.Namespace(ns.Name).Get(ctx, "Log", &object.Log); err != nil {
 				return nil, err
 			}
-			lives = append(lives, l)
+			objects = append(objects, object)
 		}
 	}
-	return lives, nil
+	return objects, nil
 }
 
 // objectAudit compares the logs of objects with the calls of the clients.
@@ -103,48 +103,50 @@ type objectAudit struct {
 	phases    [][]string // the editions that may run in each phase
 	violate   func(promise, format string, args ...any)
 
-	missing map[invocation]string // the calls and requests that no log has had so far, with their namespaces
+	missing map[invocation]string // the namespace of each call or request that no log has had so far
 	counts  map[string]int        // of the lines, by method
 }
 
-func (a *objectAudit) check(lives []life) {
+// check lists the invocations that the successful calls must have caused, and ticks them off in the
+// logs. An invocation that is left over was lost.
+func (a *objectAudit) check(objects []objectLog) {
 	a.missing, a.counts = map[invocation]string{}, map[string]int{}
-	for _, o := range a.ops {
-		if !o.onObject() || !a.succeeded(o) {
+	for _, op := range a.ops {
+		if !op.onObject() || !a.succeeded(op) {
 			continue
 		}
-		a.missing[invocation{o.Kind, o.N}] = o.Namespace
-		if o.Kind == opAsk && o.N%2 == 0 { // Serve declines the requests with odd numbers
-			a.missing[invocation{lineServe, o.N}] = o.To
+		a.missing[invocation{op.Kind, op.N}] = op.Namespace
+		if op.Kind == opAsk && op.N%2 == 0 { // Serve declines the requests with odd numbers
+			a.missing[invocation{methodServe, op.N}] = op.To
 		}
 	}
-	for _, l := range lives {
-		invocations := a.checkVersions(l)
-		a.checkCalls(l.Namespace, invocations)
-		a.checkMessages(l.Namespace, invocations)
+	for _, object := range objects {
+		invocations := a.checkVersions(object)
+		a.checkCalls(object.Namespace, invocations)
+		a.checkMessages(object.Namespace, invocations)
 	}
-	for e, namespace := range a.missing {
-		a.violate(promiseDurable, "%s lacks %s of call %d", namespace, e.method, e.op)
+	for call, namespace := range a.missing {
+		a.violate(promiseDurable, "%s lacks %s of call %d", namespace, call.method, call.opNumber)
 	}
 }
 
 // checkVersions checks that each line comes from an edition of its phase, and returns the
 // invocations.
-func (a *objectAudit) checkVersions(l life) (invocations []invocation) {
-	for _, line := range l.Log {
-		var e invocation
+func (a *objectAudit) checkVersions(object objectLog) (invocations []invocation) {
+	for _, line := range object.Log {
+		var call invocation
 		var edition string
 		var phase uint
-		if _, err := fmt.Sscan(line, &e.method, &e.op, &edition, &phase); err != nil || phase >= uint(len(a.phases)) {
-			a.violate(promiseIntact, "%s has the line %q", l.Namespace, line)
+		if _, err := fmt.Sscan(line, &call.method, &call.opNumber, &edition, &phase); err != nil || phase >= uint(len(a.phases)) {
+			a.violate(promiseIntact, "%s has the line %q", object.Namespace, line)
 			continue
 		}
-		e.method = objectType + e.method
+		call.method = objectType + call.method
 		if !slices.Contains(a.phases[phase], edition) {
-			a.violate(promiseVersion, "%s of call %d has committed in %s with the edition %s, want one of %v", e.method, e.op, l.Namespace, edition, a.phases[phase])
+			a.violate(promiseVersion, "%s of call %d has committed in %s with the edition %s, want one of %v", call.method, call.opNumber, object.Namespace, edition, a.phases[phase])
 		}
-		a.counts[e.method]++
-		invocations = append(invocations, e)
+		a.counts[call.method]++
+		invocations = append(invocations, call)
 	}
 	return invocations
 }
@@ -152,24 +154,26 @@ func (a *objectAudit) checkVersions(l life) (invocations []invocation) {
 // checkCalls checks that only successful calls and requests have lines, and that their places agree
 // with what the clients saw.
 func (a *objectAudit) checkCalls(namespace string, invocations []invocation) {
-	var latestStart time.Duration
-	for i, e := range invocations {
-		if promiseOfMessage[e.method] != "" { // checkMessages checks timers and replies
+	var latestStart time.Duration // of the calls up to the present line
+	for i, call := range invocations {
+		if promiseOfMessage[call.method] != "" { // checkMessages checks timers and replies
 			continue
 		}
-		if a.missing[e] != namespace {
-			a.violate(promiseOnce, "%s has %s of call %d twice, or without a successful task", namespace, e.method, e.op)
+		if a.missing[call] != namespace {
+			a.violate(promiseOnce, "%s has %s of call %d twice, or without a successful task", namespace, call.method, call.opNumber)
 			continue
 		}
-		delete(a.missing, e)
-		o := a.ops[e.op]
-		latestStart = max(latestStart, o.Call)
+		delete(a.missing, call)
+		op := a.ops[call.opNumber]
+		latestStart = max(latestStart, op.Call)
+		if call.method == methodServe || op.Outcome != outcomeAnswered {
+			continue // no client has seen an answer
+		}
 		switch {
-		case e.method == lineServe || o.Outcome != answered: // no client has seen an answer
-		case o.Return < latestStart:
-			a.violate(promiseOrder, "in %s, call %d follows a call that began after its answer", namespace, o.N)
-		case o.Kind != opClose && o.Value != i+1: // a method returns the number of its line
-			a.violate(promiseOnce, "call %d has line %d in %s, but its answer was %d", o.N, i+1, namespace, o.Value)
+		case op.Return < latestStart:
+			a.violate(promiseOrder, "in %s, call %d follows a call that began after its answer", namespace, op.N)
+		case op.Kind != opClose && op.Value != i+1: // a method returns the number of its line
+			a.violate(promiseOnce, "call %d has line %d in %s, but its answer was %d", op.N, i+1, namespace, op.Value)
 		}
 	}
 }
@@ -177,7 +181,7 @@ func (a *objectAudit) checkCalls(namespace string, invocations []invocation) {
 // promiseOfMessage has the lines of timers and replies, each with the promise that a wrong one
 // breaks.
 var promiseOfMessage = map[string]string{
-	lineRing: promiseTimers, lineWake: promiseTimers, lineHear: promiseReplies,
+	methodRing: promiseTimers, methodWake: promiseTimers, methodHear: promiseReplies,
 	objectType + "Mishear": promiseReplies, // a reply with a wrong outcome
 }
 
@@ -185,27 +189,30 @@ var promiseOfMessage = map[string]string{
 // expecting.
 func (a *objectAudit) checkMessages(namespace string, invocations []invocation) {
 	expected := map[invocation]bool{}
-	disarm := func() { maps.DeleteFunc(expected, func(e invocation, _ bool) bool { return e.method == lineRing }) }
-	for _, e := range invocations {
-		if promise := promiseOfMessage[e.method]; promise != "" && !expected[e] {
-			a.violate(promise, "%s has run %s of call %d, which it did not expect", namespace, e.method, e.op)
+	// disarm cancels the named timer.
+	disarm := func() {
+		maps.DeleteFunc(expected, func(call invocation, _ bool) bool { return call.method == methodRing })
+	}
+	for _, call := range invocations {
+		if promise := promiseOfMessage[call.method]; promise != "" && !expected[call] {
+			a.violate(promise, "%s has run %s of call %d, which it did not expect", namespace, call.method, call.opNumber)
 		}
-		delete(expected, e)
-		switch e.method {
+		delete(expected, call)
+		switch call.method {
 		case opArm:
 			disarm()
-			expected[invocation{lineRing, e.op}] = true
+			expected[invocation{methodRing, call.opNumber}] = true
 		case opDisarm:
 			disarm()
 		case opSleep:
-			expected[invocation{lineWake, e.op}] = true
+			expected[invocation{methodWake, call.opNumber}] = true
 		case opAsk:
-			expected[invocation{lineHear, e.op}] = true
+			expected[invocation{methodHear, call.opNumber}] = true
 		case opClose:
 			clear(expected)
 		}
 	}
-	for e := range expected {
-		a.violate(promiseOfMessage[e.method], "%s has never run %s of call %d", namespace, e.method, e.op)
+	for call := range expected {
+		a.violate(promiseOfMessage[call.method], "%s has never run %s of call %d", namespace, call.method, call.opNumber)
 	}
 }

@@ -10,7 +10,7 @@ import (
 
 func TestObjectChecksFindFaults(t *testing.T) {
 	ops := []*Op{
-		{Kind: opArm, Outcome: answered, Value: 1, Return: 1},
+		{Kind: opArm, Outcome: outcomeAnswered, Value: 1, Return: 1},
 		{Kind: opArm, Call: 2},
 		{Kind: opAsk, To: "a"},
 		{Kind: opSleep},
@@ -35,9 +35,9 @@ func TestObjectChecksFindFaults(t *testing.T) {
 		{name: "declined call", old: "Close", text: "Arm 6 w 2,Close", promise: promiseOnce},
 		{name: "order", old: "Arm 0 v 0,Arm 1 v 1,Ring 1", text: "Arm 1 v 0,Arm 0 v 1,Ring 0", promise: promiseOrder},
 	} {
-		var lives []life
+		var lives []objectLog
 		for log := range strings.SplitSeq(strings.Replace(logs, c.old, c.text, 1), ";") {
-			lives = append(lives, life{Namespace: "a", Log: strings.Split(log, ",")})
+			lives = append(lives, objectLog{Namespace: "a", Log: strings.Split(log, ",")})
 		}
 		var broken []string
 		a := objectAudit{

@@ -16,6 +16,9 @@ import (
 	"farm/tasks"
 )
 
+// This file has the reads of deployed objects in the scenario "objects", and the faults that try to
+// make such a read return an old value. The objects are counters.
+
 // The calls of the objects that are counters. checkLinearizable checks their answers.
 const (
 	opCount = "count" // add 1 with a call
@@ -29,76 +32,76 @@ const largeCounter = "object-large"
 var counterObjects = []string{"object-small", largeCounter}
 
 // count adds 1 to a counter, and returns the worker that has done it, or "".
-func (l *load) count(ctx context.Context, cl *tasks.Client, o *Op) (worker string) {
+func (l *loadGenerator) count(ctx context.Context, client *tasks.Client, op *Op) (worker string) {
 	padding := 0
-	if o.Namespace == largeCounter {
+	if op.Namespace == largeCounter {
 		padding = kinds.SmallObjectBytes
 	}
-	o.Task = tasks.NewID()
+	op.Task = tasks.NewID()
 	t := tasks.Method(objectType+"Count", padding)
-	t.ID, t.Namespace = o.Task, o.Namespace
-	l.history.call(o)
-	i, err := cl.Run(ctx, t)
-	l.answer(o, err, i)
+	t.ID, t.Namespace = op.Task, op.Namespace
+	l.history.recordCall(op)
+	info, err := client.Run(ctx, t)
+	l.recordAnswer(op, err, info)
 	if err != nil {
 		return ""
 	}
-	return i.Worker
+	return info.Worker
 }
 
 // peek reads a counter through the client whose token has the role "call".
-func (l *load) peek(ctx context.Context, o *Op) {
-	l.history.call(o)
-	t := tasks.Method(objectType+"Peek", o.N)
-	t.Namespace = o.Namespace
-	i, err := l.caller.ReadObject(ctx, t)
+func (l *loadGenerator) peek(ctx context.Context, op *Op) {
+	l.history.recordCall(op)
+	t := tasks.Method(objectType+"Peek", op.N)
+	t.Namespace = op.Namespace
+	info, err := l.objectClient.ReadObject(ctx, t)
 	if err != nil {
-		l.answerPeek(o, nil, err)
+		l.recordPeek(op, nil, err)
 		return
 	}
-	l.answerPeek(o, i.Value, nil)
+	l.recordPeek(op, info.Value, nil)
 }
 
 // peekAt reads a counter at one node, without a repetition.
-func (l *load) peekAt(ctx context.Context, n *node, namespace string) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+func (l *loadGenerator) peekAt(ctx context.Context, n *node, namespace string) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	o := l.history.call(&Op{Kind: opPeek, Namespace: namespace})
-	q := &api.ReadObject{Namespace: namespace, Method: objectType + "Peek", Input: fmt.Append(nil, o.N)}
+	op := l.history.recordCall(&Op{Kind: opPeek, Namespace: namespace})
+	q := &api.ReadObject{Namespace: namespace, Method: objectType + "Peek", Input: fmt.Append(nil, op.N)}
 	r, err := api.NewFarmClient(n.conn).One(ctx, &api.Call{Op: &api.Call_ReadObject{ReadObject: q}})
 	if r.GetError().GetCode() == api.Code_NOT_FOUND {
 		err = tasks.ErrNotFound
 	} else if r.GetError() != nil {
 		err = errors.New(r.Error.Message)
 	}
-	l.answerPeek(o, r.GetTask().GetValue(), err)
+	l.recordPeek(op, r.GetTask().GetValue(), err)
 }
 
-// answerPeek records the end of a read. A missing object has counted nothing.
-func (l *load) answerPeek(o *Op, value []byte, err error) {
-	var sight struct {
+// recordPeek records the end of a read. A missing object has counted nothing.
+func (l *loadGenerator) recordPeek(op *Op, value []byte, err error) {
+	var result struct {
 		N    int
 		Line string
 	}
 	if err == nil {
-		err = json.Unmarshal(value, &sight)
+		err = json.Unmarshal(value, &result)
 	}
 	if err == nil || errors.Is(err, tasks.ErrNotFound) {
-		l.history.answer(o, func(o *Op) { o.Outcome, o.Value, o.Line = answered, sight.N, sight.Line })
+		l.history.recordAnswer(op, func(op *Op) { op.Outcome, op.Value, op.Line = outcomeAnswered, result.N, result.Line })
 		return
 	}
-	l.answer(o, err, nil)
-	if _, hasFailed := errors.AsType[*tasks.TaskError](err); hasFailed || o.Outcome == refused {
-		l.violate(promiseLive, "a read of %s has failed: %v", o.Namespace, err)
+	l.recordAnswer(op, err, nil)
+	if _, hasFailed := errors.AsType[*tasks.TaskError](err); hasFailed || op.Outcome == outcomeRefused {
+		l.violate(promiseLive, "a read of %s has failed: %v", op.Namespace, err)
 	}
 }
 
 // checkReads checks that each read has run code that was deployed at its time, and returns their
 // number.
 func (a *objectAudit) checkReads() (reads int) {
-	for _, o := range a.ops {
-		if o.Line != "" { // a read returns a line like those in an object's log
-			a.checkVersions(life{Namespace: o.Namespace, Log: []string{o.Line}})
+	for _, op := range a.ops {
+		if op.Line != "" { // a read returns a line like those in an object's log
+			a.checkVersions(objectLog{Namespace: op.Namespace, Log: []string{op.Line}})
 			reads++
 		}
 	}
@@ -107,26 +110,26 @@ func (a *objectAudit) checkReads() (reads int) {
 
 // peekOldLeader stops the leader, changes the counters through its successor, and then asks the
 // stopped node to read them. When that node continues, it must not answer with its old sums.
-func peekOldLeader(ctx context.Context, x *run, _ *rand.Rand) (string, error) {
-	old, err := x.awaitLeader(ctx)
+func peekOldLeader(ctx context.Context, h *harness, _ *rand.Rand) (string, error) {
+	old, err := h.awaitLeader(ctx)
 	if err != nil {
 		return "", err
 	}
-	others, err := x.cluster.dial(ctx, patience, slices.DeleteFunc(x.cluster.running(), func(n *node) bool { return n == old })...)
+	others, err := h.cluster.dial(ctx, callTimeout, slices.DeleteFunc(h.cluster.running(), func(n *node) bool { return n == old })...)
 	if err != nil {
 		return "", err
 	}
 	defer others.Close()
 	var reads sync.WaitGroup
 	defer reads.Wait()
-	return x.pause(ctx, old, 100*time.Millisecond, func() error {
+	return h.pause(ctx, old, 100*time.Millisecond, func() error {
 		for _, name := range counterObjects {
-			if _, err := x.countElsewhere(ctx, others, name, old.id); err != nil {
+			if _, err := h.countElsewhere(ctx, others, name, old.id); err != nil {
 				return err
 			}
 		}
 		for i := range oldLeaderReads {
-			reads.Go(func() { x.load.peekAt(ctx, old, counterObjects[i%len(counterObjects)]) })
+			reads.Go(func() { h.load.peekAt(ctx, old, counterObjects[i%len(counterObjects)]) })
 		}
 		return nil
 	})
@@ -134,11 +137,11 @@ func peekOldLeader(ctx context.Context, x *run, _ *rand.Rand) (string, error) {
 
 // countElsewhere adds 1 to a counter again and again, until a worker other than the avoided one
 // runs the call. It returns that worker.
-func (x *run) countElsewhere(ctx context.Context, cl *tasks.Client, namespace, avoided string) (worker string, err error) {
-	err = x.waitUntil(ctx, "another worker holds "+namespace, func() bool {
-		limited, cancel := context.WithTimeout(ctx, patience)
+func (h *harness) countElsewhere(ctx context.Context, client *tasks.Client, namespace, avoided string) (worker string, err error) {
+	err = h.waitUntil(ctx, "another worker holds "+namespace, func() bool {
+		limited, cancel := context.WithTimeout(ctx, callTimeout)
 		defer cancel()
-		worker = x.load.count(limited, cl, &Op{Kind: opCount, Namespace: namespace})
+		worker = h.load.count(limited, client, &Op{Kind: opCount, Namespace: namespace})
 		return worker != "" && worker != avoided
 	})
 	return worker, err
@@ -146,26 +149,26 @@ func (x *run) countElsewhere(ctx context.Context, cl *tasks.Client, namespace, a
 
 // moveCounters drains the worker that holds each counter, until the counter has changed on another
 // worker. The first worker then takes reads again, and must not answer with its old sum.
-func moveCounters(ctx context.Context, x *run, _ *rand.Rand) (string, error) {
-	admin := x.load.clients[0]
+func moveCounters(ctx context.Context, h *harness, _ *rand.Rand) (string, error) {
+	admin := h.client()
 	var moves []string
 	for _, name := range counterObjects {
-		from, err := x.countElsewhere(ctx, admin, name, "")
+		from, err := h.countElsewhere(ctx, admin, name, "")
 		if err != nil {
 			return "", err
 		}
-		x.load.peek(ctx, &Op{Kind: opPeek, Namespace: name})
-		if _, err := admin.DrainWorker(ctx, from, false); err != nil {
+		h.load.peek(ctx, &Op{Kind: opPeek, Namespace: name})
+		if _, err := admin.DrainWorker(ctx, from, false /* undo */); err != nil {
 			return "", err
 		}
-		to, err := x.countElsewhere(ctx, admin, name, from)
+		to, err := h.countElsewhere(ctx, admin, name, from)
 		if err != nil {
 			return "", err
 		}
-		if _, err := admin.DrainWorker(ctx, from, true); err != nil { // true ends the drain
+		if _, err := admin.DrainWorker(ctx, from, true /* undo */); err != nil {
 			return "", err
 		}
-		x.load.peek(ctx, &Op{Kind: opPeek, Namespace: name})
+		h.load.peek(ctx, &Op{Kind: opPeek, Namespace: name})
 		moves = append(moves, fmt.Sprintf("%s moved from %s to %s", name, from, to))
 	}
 	return strings.Join(moves, ", "), nil

@@ -30,35 +30,36 @@ const (
 	objectDelay = 200
 )
 
-// calling is the Traffic.Mix of the calls of objects.
-var calling = map[string]int{opArm: 10, opDisarm: 3, opSleep: 5, opDecline: 3, opAsk: 10, opClose: 2, opCount: 6, opPeek: 12}
+// objectMix is the Traffic.Mix of the calls of deployed objects.
+var objectMix = map[string]int{opArm: 10, opDisarm: 3, opSleep: 5, opDecline: 3, opAsk: 10, opClose: 2, opCount: 6, opPeek: 12}
 
+// onObject reports whether the call is a method of a deployed object that keeps a log.
 func (o *Op) onObject() bool { return strings.HasPrefix(o.Kind, objectType) }
 
 // objectCall calls a random object.
-func (l *load) objectCall(ctx context.Context, o *Op, r *rand.Rand) {
-	numbers := r.Perm(objectNamespaces)
-	o.Namespace, o.Task = fmt.Sprint("object-", numbers[0]), tasks.NewID()
-	o.Arg = r.IntN(2) * r.IntN(objectDelay) // half of the calls have no delay
-	if o.Kind == opAsk {
-		o.To = fmt.Sprint("object-", numbers[1])
+func (l *loadGenerator) objectCall(ctx context.Context, op *Op, r *rand.Rand) {
+	numbers := r.Perm(objectNamespaces) // the called object, and another one for a request
+	op.Namespace, op.Task = fmt.Sprint("object-", numbers[0]), tasks.NewID()
+	op.Arg = r.IntN(2) * r.IntN(objectDelay) // half of the calls have no delay
+	if op.Kind == opAsk {
+		op.To = fmt.Sprint("object-", numbers[1])
 	}
-	l.callMethod(ctx, o)
+	l.callMethod(ctx, op)
 }
 
 // callMethod calls a method through the client whose token has the role "call", and records the
 // call.
-func (l *load) callMethod(ctx context.Context, o *Op) {
-	l.history.call(o)
-	args := []any{o.N, o.Arg}
-	if o.To != "" {
-		args = append(args, o.To)
+func (l *loadGenerator) callMethod(ctx context.Context, op *Op) {
+	l.history.recordCall(op)
+	args := []any{op.N, op.Arg}
+	if op.To != "" {
+		args = append(args, op.To)
 	}
-	t := tasks.Method(o.Kind, args...)
-	t.ID, t.Namespace = o.Task, o.Namespace
-	i, err := l.caller.Run(ctx, t)
-	l.answer(o, err, i)
-	if o.Outcome == refused {
-		l.violate(promiseLive, "farm has refused %s in %s: %v", o.Kind, o.Namespace, err)
+	t := tasks.Method(op.Kind, args...)
+	t.ID, t.Namespace = op.Task, op.Namespace
+	info, err := l.objectClient.Run(ctx, t)
+	l.recordAnswer(op, err, info)
+	if op.Outcome == outcomeRefused {
+		l.violate(promiseLive, "farm has refused %s in %s: %v", op.Kind, op.Namespace, err)
 	}
 }

@@ -17,9 +17,9 @@ import (
 // lose nor create money.
 
 const (
-	purses     = 4
-	purseTotal = 1000
-	payRetries = 20 // retries of the task that adds the amount; it should almost never fail
+	purses       = 4    // series of namespaces between which money moves
+	purseTotal   = 1000 // initial money of each namespace, in its variable m
+	ampleRetries = 20   // retries of a task that should almost never fail, such as the one that adds the amount
 )
 
 // purseOf returns the name of a series of namespaces for payments, and their initial variables. The
@@ -28,123 +28,123 @@ func purseOf(n int) (series string, values map[string]any) {
 	return fmt.Sprintf("purse-%d", n), map[string]any{"m": purseTotal}
 }
 
-// pay makes a payment from the namespace of o to another one. The context "prepare" limits the
-// creation of the receiver, and ctx the payment itself.
-func (l *load) pay(prepare, ctx context.Context, c *tasks.Client, o *Op, r *rand.Rand) {
-	fromSeries, _, _ := strings.Cut(o.Namespace, ".")
+// pay makes a payment from the namespace of op to another one. prepareCtx limits the creation of
+// the receiver, and ctx the payment itself.
+func (l *loadGenerator) pay(prepareCtx, ctx context.Context, client *tasks.Client, op *Op, r *rand.Rand) {
+	fromSeries, _, _ := strings.Cut(op.Namespace, ".")
 	series, values := purseOf(r.IntN(purses))
 	if series == fromSeries { // take the next purse; the last character of a series is its number
-		series, values = purseOf((int(fromSeries[len(fromSeries)-1]-'0') + 1) % purses)
+		fromNumber := int(fromSeries[len(fromSeries)-1] - '0')
+		series, values = purseOf((fromNumber + 1) % purses)
 	}
 	var err error
-	if o.To, err = l.namespace(prepare, c, series, values); err != nil {
-		if prepare.Err() == nil {
+	if op.To, err = l.namespace(prepareCtx, client, series, values); err != nil {
+		if prepareCtx.Err() == nil {
 			l.violate(promiseLive, "cannot create a namespace: %v", err)
 		}
 		return
 	}
-	l.runTask(ctx, c, o)
+	l.runTask(ctx, client, op)
 }
 
 // paymentSource returns the source of a payment's cell. Amounts that are divisible by 3 make
 // it slow, so that faults can interrupt it.
-func paymentSource(o *Op) string {
+func paymentSource(op *Op) string {
 	slow := time.Duration(0)
-	if o.Arg%3 == 0 {
-		slow = longTask
+	if op.Arg%3 == 0 {
+		slow = longTaskDuration
 	}
 	end := "m"
-	if o.Kind == opBounce {
+	if op.Kind == opBounce {
 		end = `panic("no")`
 	}
 	return fmt.Sprintf("import (\n\t\"farm\"\n\t\"time\"\n)\nm -= %d\nfarm.Submit(farm.Task{Namespace: %q, Source: \"m += %d\", Retries: %d})\ntime.Sleep(%d)\n%s",
-		o.Arg, o.To, o.Arg, payRetries, slow, end)
+		op.Arg, op.To, op.Arg, ampleRetries, slow, end)
 }
 
 // checkPayments checks that the receiving task of a payment exists exactly if the payment
 // succeeded, and that the sum of all money is correct.
-func (x *run) checkPayments(ctx context.Context, cl *tasks.Client, ops []*Op, ends map[string]*tasks.Info) error {
-	balance := map[string]int{}
-	lost, n := 0, 0 // lost is the money whose receiving task has failed
+func (h *harness) checkPayments(ctx context.Context, client *tasks.Client, ops []*Op, finalStates map[string]*tasks.Info) error {
+	balance := map[string]int{} // the expected change of each namespace
+	lost, payments := 0, 0      // lost is the money whose receiving task has failed
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	limit := make(chan struct{}, parallelCalls)
-	limited, cancel := context.WithTimeout(ctx, patience)
+	semaphore := make(chan struct{}, parallelCalls)
+	limited, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	for _, o := range ops {
-		if o.Kind != opPay && o.Kind != opBounce {
+	for _, op := range ops {
+		if op.Kind != opPay && op.Kind != opBounce {
 			continue
 		}
-		i := ends[o.Task]
-		paid := i != nil && i.State == tasks.Succeeded
-		n++
+		paid := hasSucceeded(finalStates[op.Task])
+		payments++
 		mu.Lock()
 		// Create both entries, so that a namespace without a successful payment is checked too.
-		balance[o.Namespace] += 0
-		balance[o.To] += 0
+		balance[op.Namespace] += 0
+		balance[op.To] += 0
 		if paid {
-			balance[o.Namespace] -= o.Arg
+			balance[op.Namespace] -= op.Arg
 		}
 		mu.Unlock()
-		limit <- struct{}{}
+		semaphore <- struct{}{}
 		wg.Go(func() {
-			defer func() { <-limit }()
-			arrived := x.checkSubmittedTask(limited, cl, o, paid)
+			defer func() { <-semaphore }()
+			arrived := h.checkSubmittedTask(limited, client, op, paid)
 			mu.Lock()
 			defer mu.Unlock()
 			switch {
 			case arrived:
-				balance[o.To] += o.Arg
+				balance[op.To] += op.Arg
 			case paid:
-				lost += o.Arg
+				lost += op.Arg
 			}
 		})
 	}
 	wg.Wait()
 	sum := 0
 	for ns, change := range balance {
-		m := 0
-		if err := cl.Namespace(ns).Get(limited, "m", &m); err != nil {
+		money := 0
+		if err := client.Namespace(ns).Get(limited, "m", &money); err != nil {
 			return fmt.Errorf("%s.m: %w", ns, err)
 		}
-		sum += m
-		if m != purseTotal+change {
-			x.violate(promiseOnce, "%s.m is %d, want %d after the successful payments", ns, m, purseTotal+change)
+		sum += money
+		if money != purseTotal+change {
+			h.violate(promiseOnce, "%s.m is %d, want %d after the successful payments", ns, money, purseTotal+change)
 		}
 	}
 	if sum != len(balance)*purseTotal-lost {
-		x.violate(promiseTransaction, "%d namespaces contain %d together, want %d minus %d that went to failed tasks", len(balance), sum, len(balance)*purseTotal, lost)
+		h.violate(promiseTransaction, "%d namespaces contain %d together, want %d minus %d that went to failed tasks", len(balance), sum, len(balance)*purseTotal, lost)
 	}
-	if n == 0 {
+	if payments == 0 {
 		return nil
 	}
-	x.checked("%d payments between %d namespaces: each took effect completely and once, or not at all", n, len(balance))
+	h.recordCheck("%d payments between %d namespaces: each took effect completely and once, or not at all", payments, len(balance))
 	return nil
 }
 
-// checkSubmittedTask checks the subtask that the task of o has submitted. The subtask must exist
+// checkSubmittedTask checks the subtask that the task of op has submitted. The subtask must exist
 // exactly if paid is true. checkSubmittedTask reports whether the subtask has succeeded.
-func (x *run) checkSubmittedTask(ctx context.Context, cl *tasks.Client, o *Op, paid bool) bool {
-	id := o.Task + "/1" // the ID of a task's first subtask
-	i, err := cl.Wait(ctx, id)
-	var te *tasks.TaskError
+func (h *harness) checkSubmittedTask(ctx context.Context, client *tasks.Client, op *Op, paid bool) bool {
+	id := op.Task + "/1" // the ID of a task's first subtask
+	info, err := client.Wait(ctx, id)
+	var taskErr *tasks.TaskError
 	switch {
-	case errors.Is(err, tasks.ErrNotFound) && i == nil:
+	case errors.Is(err, tasks.ErrNotFound) && info == nil:
 		if paid {
-			x.violate(promiseOnce, "task %s (%s) succeeded, but its submitted task %s does not exist", o.Task, o.Kind, id)
+			h.violate(promiseOnce, "task %s (%s) succeeded, but its submitted task %s does not exist", op.Task, op.Kind, id)
 		}
 		return false
-	case i == nil:
-		x.violate(promiseLive, "task %s, submitted by task %s, did not end: %v", id, o.Task, err)
+	case info == nil:
+		h.violate(promiseLive, "task %s, submitted by task %s, did not end: %v", id, op.Task, err)
 		return false
 	case !paid:
-		x.violate(promiseOnce, "task %s (%s) did not succeed, but its submitted task %s exists", o.Task, o.Kind, id)
-	case errors.As(err, &te) && te.Kind != "lost" && te.Kind != "crash":
-		x.violate(promiseBlame, "task %s, submitted by a payment, is %s: %v, causes %q", id, i.State, te, i.Causes)
-	case i.Parent != o.Task:
-		x.violate(promiseOnce, "task %s has the wrong parent %q", id, i.Parent)
+		h.violate(promiseOnce, "task %s (%s) did not succeed, but its submitted task %s exists", op.Task, op.Kind, id)
+	case errors.As(err, &taskErr) && taskErr.Kind != "lost" && taskErr.Kind != "crash":
+		h.violate(promiseBlame, "task %s, submitted by a payment, is %s: %v, causes %q", id, info.State, taskErr, info.Causes)
+	case info.Parent != op.Task:
+		h.violate(promiseOnce, "task %s has the wrong parent %q", id, info.Parent)
 	}
-	return i.State == tasks.Succeeded
+	return info.State == tasks.Succeeded
 }
 
 // lateCounter is a namespace with a counter, for the fault pauseWorker. Each of the listed tasks
@@ -156,30 +156,30 @@ type lateCounter struct {
 
 // checkLateCounters checks that each task from pauseWorker increased its counter exactly once,
 // although several workers ran it.
-func (x *run) checkLateCounters(ctx context.Context, cl *tasks.Client) error {
-	limited, cancel := context.WithTimeout(ctx, patience)
+func (h *harness) checkLateCounters(ctx context.Context, client *tasks.Client) error {
+	limited, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	for _, c := range x.lateCounters {
+	for _, c := range h.lateCounters {
 		want := 0
 		for _, id := range c.tasks {
-			i, err := cl.Wait(limited, id)
-			if i == nil {
+			info, err := client.Wait(limited, id)
+			if info == nil {
 				return fmt.Errorf("task %s: %w", id, err)
 			}
-			if x.checkSubmittedTask(limited, cl, &Op{Task: id, Kind: opLong}, i.State == tasks.Succeeded) {
+			if h.checkSubmittedTask(limited, client, &Op{Task: id, Kind: opLong}, info.State == tasks.Succeeded) {
 				want++
 			}
 		}
 		n := 0
-		if err := cl.Namespace(c.namespace).Get(limited, "n", &n); err != nil {
+		if err := client.Namespace(c.namespace).Get(limited, "n", &n); err != nil {
 			return err
 		}
 		if n != want {
-			x.violate(promiseOnce, "%s.n is %d, want %d", c.namespace, n, want)
+			h.violate(promiseOnce, "%s.n is %d, want %d", c.namespace, n, want)
 		}
 	}
-	if len(x.lateCounters) > 0 {
-		x.checked("tasks of paused workers submitted their tasks exactly once, in %d namespaces", len(x.lateCounters))
+	if len(h.lateCounters) > 0 {
+		h.recordCheck("tasks of paused workers submitted their tasks exactly once, in %d namespaces", len(h.lateCounters))
 	}
 	return nil
 }

@@ -19,6 +19,8 @@ import (
 // total shows from which attempts its parts come. The last input fails at its gate until it is
 // repaired.
 
+// cleanScript has three placeholders. GATES begins the paths of the gate files, PHASE is the number
+// of inputs in a phase, and LAST is the last input.
 const cleanScript = `#!/bin/sh
 echo begun >$1.out
 until [ -e 'GATES'.$(($1 / PHASE)) ] || [ -e 'GATES'.all ]; do sleep 0.1; done
@@ -63,23 +65,24 @@ type farmCommand func(ctx context.Context, args ...string) (string, error)
 
 // duringPipeline is the fault that kills a machine, the leader and the client during a pipeline,
 // and takes a backup.
-func duringPipeline(ctx context.Context, x *run, r *rand.Rand) (string, error) {
-	n := x.lastNumber.Add(1)
+func duringPipeline(ctx context.Context, h *harness, r *rand.Rand) (string, error) {
+	n := h.lastNumber.Add(1)
 	p := &pipeline{clean: fmt.Sprint("clean-", n), total: fmt.Sprint("total-", n)}
 	id := fmt.Sprint("square-", n)
-	// A strike usually kills something when a gate has opened. This one takes a backup instead.
-	backUp := strike{"nothing, for a backup", func(_ *fileJob, ctx context.Context, _ *rand.Rand) error { return p.backUp(ctx) }}
-	p.fileJob = &fileJob{fileWork: &commandWork, x: x, id: id, dir: filepath.Join(x.dir, id), inputs: 1_000,
-		strikes: []strike{strikeMachine, strikeLeader, backUp, strikeClient, strikeLeader, strikeFollower}}
-	if x.scenario.short {
-		p.inputs, p.strikes = 60, p.strikes[:4]
+	// A jobFault usually kills something when a gate has opened. This one takes a backup instead.
+	backUp := jobFault{"nothing, for a backup", func(_ *fileJob, ctx context.Context, _ *rand.Rand) error { return p.backUp(ctx) }}
+	p.fileJob = &fileJob{fileJobSpec: &commandJobSpec, harness: h, id: id, dir: filepath.Join(h.dir, id), inputs: 1_000,
+		faults: []jobFault{killJobMachine, killJobLeader, backUp, killJobClient, killJobLeader, killJobFollower}}
+	if h.scenario.short {
+		p.inputs = 60
+		p.faults = p.faults[:4]
 	}
-	r.Shuffle(len(p.strikes), func(a, b int) { p.strikes[a], p.strikes[b] = p.strikes[b], p.strikes[a] })
+	shuffle(r, p.faults)
 	if err := p.submit(ctx); err != nil {
 		return "", err
 	}
-	defer func() { _ = p.client.terminate(syscall.SIGKILL, stopLimit) }()
-	killed, err := p.strikeAll(ctx, r)
+	defer func() { _ = p.client.terminate(syscall.SIGKILL, stopTimeout) }()
+	killed, err := p.injectFaults(ctx, r)
 	if err != nil {
 		return "", err
 	}
@@ -88,17 +91,17 @@ func duringPipeline(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 			return "", err
 		}
 	}
-	x.checked("job %s: no total before the repair, and afterwards that of a plain loop, also in a restored farm", p.total)
+	h.recordCheck("job %s: no total before the repair, and afterwards that of a plain loop, also in a restored farm", p.total)
 	return fmt.Sprintf("%d inputs; killed: %s", p.inputs, strings.Join(killed, ", ")), nil
 }
 
 // gates returns the beginning of the paths of the gate files.
-func (p *pipeline) gates() string { return filepath.Join(p.x.cluster.gatesPath(), p.id) }
+func (p *pipeline) gates() string { return filepath.Join(p.harness.cluster.gatesPath(), p.id) }
 
 // submit submits the first two stages, and starts the client of the last one.
 func (p *pipeline) submit(ctx context.Context) error {
 	// The limit keeps slots free for the second stage while the first one waits at a gate.
-	if _, err := p.x.load.clients[0].SetQueue(ctx, fileQueue, tasks.QueueChange{Concurrency: new(fileSlots)}); err != nil {
+	if _, err := p.harness.client().SetQueue(ctx, fileQueue, tasks.QueueChange{Concurrency: new(fileSlots)}); err != nil {
 		return err
 	}
 	last := fmt.Sprint(p.inputs - 1)
@@ -116,11 +119,12 @@ func (p *pipeline) submit(ctx context.Context) error {
 	return p.startClient()
 }
 
+// onCluster is the farmCommand for the cluster of the run.
 func (p *pipeline) onCluster(ctx context.Context, args ...string) (string, error) {
-	c := p.x.cluster
-	return p.command(ctx, p.dir, []string{"FARM_ADDR=" + strings.Join(c.proxyAddrs(), ","), "FARM_TOKEN=" + c.token.Text()}, args)
+	return p.command(ctx, p.dir, p.harness.cluster.clientEnv(), args)
 }
 
+// onRestoredFarm is the farmCommand for the local farm that restore creates from the backup.
 func (p *pipeline) onRestoredFarm(ctx context.Context, args ...string) (string, error) {
 	return p.command(ctx, p.restoredDir(), nil, args)
 }
@@ -128,11 +132,12 @@ func (p *pipeline) onRestoredFarm(ctx context.Context, args ...string) (string, 
 func (p *pipeline) restoredDir() string { return p.dir + "-restored" }
 
 func (p *pipeline) command(ctx context.Context, dir string, env, args []string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, 10*healthLimit)
+	ctx, cancel := context.WithTimeout(ctx, 10*healthTimeout)
 	defer cancel()
-	cmd := p.x.localCommand(ctx, dir, args...)
+	cmd := p.harness.localCommand(ctx, dir, args...)
 	var stderr bytes.Buffer
-	cmd.Env, cmd.Stderr = append(cmd.Env, env...), &stderr
+	cmd.Env = append(cmd.Env, env...)
+	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
 		return "", fmt.Errorf("farm %q: %w: %s", args, err, &stderr)
@@ -145,8 +150,8 @@ func (p *pipeline) backUp(ctx context.Context) error {
 	if err := os.Mkdir(p.restoredDir(), 0o700); err != nil {
 		return err
 	}
-	err := p.x.waitUntil(ctx, "the last stage has its task", func() bool {
-		j, err := p.x.load.clients[0].JobHandle(p.total).Get(ctx)
+	err := p.harness.waitUntil(ctx, "the last stage has its task", func() bool {
+		j, err := p.harness.client().JobHandle(p.total).Get(ctx)
 		return err == nil && j.State == "running"
 	})
 	if err != nil {
@@ -156,25 +161,26 @@ func (p *pipeline) backUp(ctx context.Context) error {
 	return err
 }
 
-// checkSkipped checks the end of the pipeline with its bad input.
+// checkSkipped checks the end of the pipeline before the repair. The second stage must skip the bad
+// input, and the client of the last stage must fail, name the first stage, and print no total.
 func (p *pipeline) checkSkipped(ctx context.Context) error {
 	if err := p.awaitResults(ctx, uint64(p.inputs-1)); err != nil {
 		return err
 	}
-	if err := p.x.waitUntil(ctx, "the client ends", p.client.hasExited); err != nil {
+	if err := p.harness.waitUntil(ctx, "the client ends", p.client.hasExited); err != nil {
 		return err
 	}
 	stdout, _ := os.ReadFile(filepath.Join(p.dir, "stdout"))
 	stderr, _ := os.ReadFile(filepath.Join(p.dir, "stderr"))
 	if code, _ := p.client.exitStatus(); code != 1 || len(stdout) > 0 || !bytes.Contains(stderr, []byte(p.clean)) {
-		p.x.violate(promiseStages, "job %s has a bad input, but the last client has ended with code %d, and printed %.200q and %.500q", p.clean, code, stdout, stderr)
+		p.harness.violate(promiseStages, "job %s has a bad input, but the last client has ended with code %d, and printed %.200q and %.500q", p.clean, code, stdout, stderr)
 	}
-	j, err := p.x.load.clients[0].JobHandle(p.id).Wait(ctx)
+	j, err := p.harness.client().JobHandle(p.id).Wait(ctx)
 	if err != nil {
 		return err
 	}
 	if j.Done != uint64(p.inputs-1) || j.Skipped != 1 || j.FailedTasks() != 0 {
-		p.x.violate(promiseStages, "job %s must skip one of %d inputs: %+v", p.id, p.inputs, j)
+		p.harness.violate(promiseStages, "job %s must skip one of %d inputs: %+v", p.id, p.inputs, j)
 	}
 	return nil
 }
@@ -207,7 +213,7 @@ func (p *pipeline) restore(ctx context.Context) error {
 func (p *pipeline) checkTotal(ctx context.Context, when string, farm farmCommand) error {
 	total, err := farm(ctx, "job", "results", p.total)
 	if err != nil {
-		p.x.violate(promiseLive, "%s: %v", when, err)
+		p.harness.violate(promiseLive, "%s: %v", when, err)
 		return err
 	}
 	cleaned, err := farm(ctx, "job", "results", p.clean)
@@ -215,7 +221,7 @@ func (p *pipeline) checkTotal(ctx context.Context, when string, farm farmCommand
 		return err
 	}
 	if want := totalOf(cleaned); total != want || strings.Count(total, "\n") != p.inputs {
-		p.x.violate(promiseStages, "%s, job %s with %d inputs prints\n%.2000s\ninstead of\n%.2000s", when, p.total, p.inputs, total, want)
+		p.harness.violate(promiseStages, "%s, job %s with %d inputs prints\n%.2000s\ninstead of\n%.2000s", when, p.total, p.inputs, total, want)
 	}
 	return nil
 }

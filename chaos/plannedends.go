@@ -16,7 +16,7 @@ import (
 // "ends" and "restarts" run a loop that stores only rarely through such ends. At each end the loop
 // has rounds that are not stored yet, and it must lose none of them.
 
-// Planned ends of the workers of a loop, on machines and on nodes.
+// These are the planned ends for a loop that runs on machines, and for one that runs on nodes.
 var (
 	endsOfMachines = []faultFunc{stopMachinesInTurn, drainMachines, stopMachinesTogether, rollingRestart}
 	endsOfNodes    = []faultFunc{rollingRestart, drainNodes, stopNodesTogether}
@@ -25,8 +25,8 @@ var (
 // throughPlannedEnds returns the fault that runs the loop of storeIntervalSource, and lets it meet
 // each of the given ends. The duration "every" is the loop's StoreEvery.
 func throughPlannedEnds(code storeIntervalCode, every time.Duration, ends []faultFunc) faultFunc {
-	return func(ctx context.Context, x *run, r *rand.Rand) (string, error) {
-		s, err := prepareStoreIntervals(ctx, x, code, every)
+	return func(ctx context.Context, h *harness, r *rand.Rand) (string, error) {
+		s, err := prepareStoreIntervals(ctx, h, code, every)
 		if err != nil {
 			return "", err
 		}
@@ -34,60 +34,60 @@ func throughPlannedEnds(code storeIntervalCode, every time.Duration, ends []faul
 			if err := s.compareAhead(ctx); err != nil { // waits until the loop has unstored rounds
 				return "", err
 			}
-			evidence, err := end(ctx, x, r)
+			evidence, err := end(ctx, h, r)
 			if err != nil {
 				return "", err
 			}
 			if err := s.awaitProgress(ctx); err != nil {
 				return "", err
 			}
-			if s.seen.Losses > 0 { // lost store intervals, which messages call stretches
-				x.violate(promiseDurable, "loop %s has lost a stretch at a planned end (%s): %s", s.task.ID, evidence, s.seen.LastLoss)
+			if s.loop.Losses > 0 { // lost store intervals, which messages call stretches
+				h.violate(promiseDurable, "loop %s has lost a stretch at a planned end (%s): %s", s.task.ID, evidence, s.loop.LastLoss)
 				break
 			}
 		}
-		if _, err := s.farm.StopLoop(ctx, s.task.ID); err != nil {
+		if _, err := s.client.StopLoop(ctx, s.task.ID); err != nil {
 			return "", err
 		}
 		if err := s.compareEnd(ctx, tasks.Cancelled); err != nil {
 			return "", err
 		}
-		x.checked("loop %s: no planned end has cost a round, and %d stored states are exact", s.task.ID, s.compared)
-		return fmt.Sprintf("%d losses in %d rounds", s.seen.Losses, s.seen.Done), nil
+		h.recordCheck("loop %s: no planned end has cost a round, and %d stored states are exact", s.task.ID, s.compared)
+		return fmt.Sprintf("%d losses in %d rounds", s.loop.Losses, s.loop.Done), nil
 	}
 }
 
-func stopMachinesInTurn(ctx context.Context, x *run, _ *rand.Rand) (string, error) {
-	for _, m := range x.cluster.runningMachines() {
-		if err := errors.Join(x.endMachine(ctx, m, syscall.SIGTERM), x.cluster.spawnMachine(m.name)); err != nil {
+func stopMachinesInTurn(ctx context.Context, h *harness, _ *rand.Rand) (string, error) {
+	for _, m := range h.cluster.runningMachines() {
+		if err := errors.Join(h.endMachine(ctx, m, syscall.SIGTERM), h.cluster.spawnMachine(m.name)); err != nil {
 			return "", err
 		}
-		if err := x.cluster.awaitHealthy(ctx); err != nil {
+		if err := h.cluster.awaitHealthy(ctx); err != nil {
 			return "", err
 		}
 	}
 	return "one machine after the other has stopped", nil
 }
 
-func stopMachinesTogether(ctx context.Context, x *run, _ *rand.Rand) (string, error) {
-	machines := x.cluster.runningMachines()
-	err := atOnce(machines, func(m *machine) error { return x.endMachine(ctx, m, syscall.SIGTERM) })
+func stopMachinesTogether(ctx context.Context, h *harness, _ *rand.Rand) (string, error) {
+	machines := h.cluster.runningMachines()
+	err := forEachInParallel(machines, func(m *machine) error { return h.endMachine(ctx, m, syscall.SIGTERM) })
 	for _, m := range machines {
-		err = errors.Join(err, x.cluster.spawnMachine(m.name))
+		err = errors.Join(err, h.cluster.spawnMachine(m.name))
 	}
-	return "all machines have stopped together", errors.Join(err, x.cluster.awaitHealthy(ctx))
+	return "all machines have stopped together", errors.Join(err, h.cluster.awaitHealthy(ctx))
 }
 
-func stopNodesTogether(ctx context.Context, x *run, _ *rand.Rand) (string, error) {
-	nodes := x.cluster.members()
-	err := atOnce(nodes, func(n *node) error { return x.stop(ctx, n) })
+func stopNodesTogether(ctx context.Context, h *harness, _ *rand.Rand) (string, error) {
+	nodes := h.cluster.members()
+	err := forEachInParallel(nodes, func(n *node) error { return h.stopNode(ctx, n) })
 	for _, n := range nodes {
-		err = errors.Join(err, x.cluster.spawn(n))
+		err = errors.Join(err, h.cluster.spawn(n))
 	}
-	return "all nodes have stopped together", errors.Join(err, x.cluster.awaitHealthy(ctx))
+	return "all nodes have stopped together", errors.Join(err, h.cluster.awaitHealthy(ctx))
 }
 
-func atOnce[T any](list []T, do func(T) error) error {
+func forEachInParallel[T any](list []T, do func(T) error) error {
 	errs := make([]error, len(list))
 	var running sync.WaitGroup
 	for i, element := range list {
@@ -98,10 +98,10 @@ func atOnce[T any](list []T, do func(T) error) error {
 }
 
 // drainMachines drains each machine, and kills it as soon as it has no attempts left.
-func drainMachines(ctx context.Context, x *run, _ *rand.Rand) (string, error) {
-	for _, m := range x.cluster.runningMachines() {
-		err := x.whileDrained(ctx, m.name, func() error {
-			return errors.Join(x.endMachine(ctx, m, syscall.SIGKILL), x.cluster.spawnMachine(m.name))
+func drainMachines(ctx context.Context, h *harness, _ *rand.Rand) (string, error) {
+	for _, m := range h.cluster.runningMachines() {
+		err := h.whileDrained(ctx, m.name, func() error {
+			return errors.Join(h.endMachine(ctx, m, syscall.SIGKILL), h.cluster.spawnMachine(m.name))
 		})
 		if err != nil {
 			return "", err
@@ -111,9 +111,9 @@ func drainMachines(ctx context.Context, x *run, _ *rand.Rand) (string, error) {
 }
 
 // drainNodes is like drainMachines.
-func drainNodes(ctx context.Context, x *run, _ *rand.Rand) (string, error) {
-	for _, n := range x.cluster.members() {
-		if err := x.whileDrained(ctx, n.id, func() error { return errors.Join(x.kill(n), x.cluster.spawn(n)) }); err != nil {
+func drainNodes(ctx context.Context, h *harness, _ *rand.Rand) (string, error) {
+	for _, n := range h.cluster.members() {
+		if err := h.whileDrained(ctx, n.id, func() error { return errors.Join(h.kill(n), h.cluster.spawn(n)) }); err != nil {
 			return "", err
 		}
 	}
@@ -122,13 +122,13 @@ func drainNodes(ctx context.Context, x *run, _ *rand.Rand) (string, error) {
 
 // whileDrained drains a worker as "farm worker drain" does, lets restart replace it, and ends the
 // drain.
-func (x *run) whileDrained(ctx context.Context, name string, restart func() error) error {
-	farm := x.load.clients[0]
-	if _, err := farm.DrainWorker(ctx, name, false); err != nil {
+func (h *harness) whileDrained(ctx context.Context, name string, restart func() error) error {
+	farm := h.client()
+	if _, err := farm.DrainWorker(ctx, name, false /* undo */); err != nil {
 		return err
 	}
-	err := x.waitUntil(ctx, name+" has no attempts left", func() bool {
-		w, _ := x.cluster.listedWorker(ctx, name)
+	err := h.waitUntil(ctx, name+" has no attempts left", func() bool {
+		w, _ := h.cluster.listedWorker(ctx, name)
 		return w.GetState() == "draining" && w.GetAssigned() == 0
 	})
 	if err != nil {
@@ -137,8 +137,8 @@ func (x *run) whileDrained(ctx context.Context, name string, restart func() erro
 	if err := restart(); err != nil {
 		return err
 	}
-	if _, err := farm.DrainWorker(ctx, name, true); err != nil { // true ends the drain
+	if _, err := farm.DrainWorker(ctx, name, true /* undo */); err != nil {
 		return err
 	}
-	return x.cluster.awaitHealthy(ctx)
+	return h.cluster.awaitHealthy(ctx)
 }

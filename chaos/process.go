@@ -81,9 +81,35 @@ func (p *childProcess) exitStatus() (code int, sig syscall.Signal) {
 	return p.cmd.ProcessState.ExitCode(), 0
 }
 
+// outputTail returns the end of a process's output, for an error message.
+func outputTail(output []byte) []byte {
+	const maxBytes = 2000
+	return output[max(len(output)-maxBytes, 0):]
+}
+
+// signalProcess sends a signal. It returns no error if the process has already ended.
+func signalProcess(pid int, sig syscall.Signal) error {
+	if err := syscall.Kill(pid, sig); !errors.Is(err, syscall.ESRCH) {
+		return err
+	}
+	return nil
+}
+
+// processIsGone reports whether a process has ended, even if its parent has not reaped it yet.
+func processIsGone(pid int) bool {
+	s, err := readProcessStat(pid)
+	return err != nil || s.state == stateZombie
+}
+
+// These are values of processStat.state.
+const (
+	stateStopped = 'T' // by a signal
+	stateZombie  = 'Z'
+)
+
 // processStat contains some fields of /proc/PID/stat.
 type processStat struct {
-	state  byte // R, S, D, T, Z, …
+	state  byte // a letter, as in proc(5)
 	parent int
 	rss    int64 // resident memory in bytes
 }
@@ -93,15 +119,16 @@ func readProcessStat(pid int) (s processStat, err error) {
 	if err != nil {
 		return s, err
 	}
-	f := strings.Fields(string(b[bytes.LastIndexByte(b, ')')+1:])) // the process name before the last parenthesis can contain spaces
-	// The index of the resident set size among the fields after the name.
-	const rss = 21
-	if len(f) <= rss {
-		return s, fmt.Errorf("/proc/%d/stat has %d fields", pid, len(f))
+	// The name of the process ends at the last parenthesis, and can contain spaces.
+	fields := strings.Fields(string(b[bytes.LastIndexByte(b, ')')+1:]))
+	// These are the indexes of the fields after the name.
+	const stateField, parentField, rssField = 0, 1, 21
+	if len(fields) <= rssField {
+		return s, fmt.Errorf("/proc/%d/stat has %d fields", pid, len(fields))
 	}
-	s.state = f[0][0]
-	s.parent, _ = strconv.Atoi(f[1])
-	pages, err := strconv.ParseInt(f[rss], 10, 64)
+	s.state = fields[stateField][0]
+	s.parent, _ = strconv.Atoi(fields[parentField])
+	pages, err := strconv.ParseInt(fields[rssField], 10, 64)
 	s.rss = pages * int64(os.Getpagesize())
 	return s, err
 }
@@ -115,8 +142,7 @@ func childProcesses(pid int) []int {
 		if err != nil {
 			continue
 		}
-		// The state Z is a zombie.
-		if s, err := readProcessStat(child); err == nil && s.parent == pid && s.state != 'Z' {
+		if s, err := readProcessStat(child); err == nil && s.parent == pid && s.state != stateZombie {
 			out = append(out, child)
 		}
 	}
@@ -138,7 +164,7 @@ func diskUsed(dir string) int64 {
 		}
 		if info, err := d.Info(); err == nil {
 			if st, ok := info.Sys().(*syscall.Stat_t); ok {
-				sum += st.Blocks * 512
+				sum += st.Blocks * 512 // stat counts blocks of this size on all file systems
 			}
 		}
 		return nil

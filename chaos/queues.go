@@ -53,58 +53,58 @@ var queueLimits = map[string]tasks.QueueChange{
 var queueNames = []string{queuePair, queueSteady, queueBurst, queueKeyed, queueRanked, queueHalted}
 
 const (
-	queueKeys       = 3
-	uniqueKeys      = 5
-	priorities      = 3
-	schedules       = 2
-	everyTick       = time.Second
-	shortTask       = 40 * time.Millisecond // maximum duration
-	uniqueTask      = time.Second
-	afterNamespaces = 3
-	firstTryLimit   = 500 * time.Millisecond // an answer within this time belongs to the first try of a call
-	copyLimit       = 10 * time.Second       // time in which copies of a retried call can still arrive
+	queueKeys          = 3 // number of keys in queueKeyed
+	uniqueKeys         = 5 // number of unique keys for each way to hold a key
+	priorities         = 3
+	schedules          = 2
+	scheduleInterval   = time.Second
+	shortTaskDuration  = 40 * time.Millisecond // maximum duration
+	uniqueTaskDuration = time.Second
+	afterNamespaces    = 3                      // series of namespaces for opAfter
+	firstTryLimit      = 500 * time.Millisecond // an answer within this time belongs to the first try of a call
+	copyLimit          = 10 * time.Second       // time in which copies of a retried call can still arrive
 )
 
 // requests records the requests of the traffic for the checks.
 type requests struct {
 	mu         sync.Mutex
 	tasks      map[string]tasks.Task // by task ID
-	duplicates []duplicate
-	pauses     []pause
+	duplicates []duplicateAnswer
+	pauses     []queuePause
 	firstTimes map[string]time.Time // first time of each schedule
 }
 
-// duplicate is an answer to a submission: another task already owns the unique key.
-type duplicate struct{ key, owner string }
+// duplicateAnswer is an answer to a submission: another task already owns the unique key.
+type duplicateAnswer struct{ key, owner string }
 
-// pause is a period, in log time, during which queueHalted was paused.
-type pause struct{ from, to time.Time }
+// queuePause is a period, in log time, during which queueHalted was paused.
+type queuePause struct{ from, to time.Time }
 
-// wantsQueues reports whether the traffic needs the queues and schedules of openQueues.
+// wantsQueues reports whether the traffic needs the queues and schedules of createQueues.
 func (t *Traffic) wantsQueues() bool {
 	return t.Mix[opQueued]+t.Mix[opHandler]+t.Mix[opUnique]+t.Mix[opAfter] > 0
 }
 
-// openQueues sets the limits of the queues and creates the schedules.
-func (l *load) openQueues(ctx context.Context) error {
+// createQueues sets the limits of the queues and creates the schedules.
+func (l *loadGenerator) createQueues(ctx context.Context) error {
 	if !l.wantsQueues() {
 		return nil
 	}
-	c := l.clients[0]
+	client := l.clients[0]
 	for _, name := range queueNames {
 		if change, ok := queueLimits[name]; ok {
-			if _, err := c.SetQueue(ctx, name, change); err != nil {
+			if _, err := client.SetQueue(ctx, name, change); err != nil {
 				return err
 			}
 		}
 	}
 	for k := range schedules {
 		name := scheduleName(k)
-		if err := l.createNamespace(ctx, c, name, map[string]any{"n": 0}); err != nil {
+		if err := l.createNamespace(ctx, client, name, map[string]any{"n": 0}); err != nil {
 			return err
 		}
-		s, err := c.Schedule(ctx, tasks.Schedule{Name: name, Spec: fmt.Sprintf("@every %v", everyTick), CatchUp: tasks.CatchUpAll,
-			Task: l.withEngine(tasks.Task{Namespace: name, Source: "n++", Retries: payRetries})})
+		s, err := client.Schedule(ctx, tasks.Schedule{Name: name, Spec: fmt.Sprintf("@every %v", scheduleInterval), CatchUp: tasks.CatchUpAll,
+			Task: l.withEngine(tasks.Task{Namespace: name, Source: "n++", Retries: ampleRetries})})
 		if err != nil {
 			return err
 		}
@@ -118,28 +118,28 @@ func scheduleName(k int) string { return fmt.Sprint("ticks-", k) }
 // pauseRepeatedly pauses and resumes a queue again and again. If a node does not answer at
 // once, the client sends the call to another node, and the first copy can still arrive and
 // end a later pause. Therefore it records a pause only if no such copy can be on its way.
-func (l *load) pauseRepeatedly(ctx context.Context, r *rand.Rand) {
-	c := l.clients[0]
+func (l *loadGenerator) pauseRepeatedly(ctx context.Context, r *rand.Rand) {
+	client := l.clients[0]
 	// Until this time, a late copy of an earlier call can still arrive.
-	var doubtful time.Time
+	var lateCopiesUntil time.Time
 	for !l.stopped(ctx) {
 		begun := time.Now()
-		err := c.PauseQueue(ctx, queueHalted)
+		err := client.PauseQueue(ctx, queueHalted)
 		if time.Since(begun) > firstTryLimit {
-			doubtful = time.Now().Add(copyLimit)
+			lateCopiesUntil = time.Now().Add(copyLimit)
 		}
-		from, err1 := l.logTime(ctx, c)
+		from, err1 := l.logTime(ctx, client)
 		_ = sleep(ctx, time.Duration(200+r.IntN(600))*time.Millisecond)
-		to, err2 := l.logTime(ctx, c)
-		sound := time.Now().After(doubtful) // no late copy can have ended this pause
+		to, err2 := l.logTime(ctx, client)
+		isReliable := time.Now().After(lateCopiesUntil) // no late copy can have ended this pause
 		begun = time.Now()
-		l.resume(ctx, c)
+		l.resume(ctx, client)
 		if time.Since(begun) > firstTryLimit {
-			doubtful = time.Now().Add(copyLimit)
+			lateCopiesUntil = time.Now().Add(copyLimit)
 		}
-		if errors.Join(err, err1, err2) == nil && sound {
+		if errors.Join(err, err1, err2) == nil && isReliable {
 			l.requests.mu.Lock()
-			l.requests.pauses = append(l.requests.pauses, pause{from, to})
+			l.requests.pauses = append(l.requests.pauses, queuePause{from, to})
 			l.requests.mu.Unlock()
 		}
 		_ = sleep(ctx, time.Duration(r.IntN(600))*time.Millisecond)
@@ -147,71 +147,72 @@ func (l *load) pauseRepeatedly(ctx context.Context, r *rand.Rand) {
 }
 
 // resume resumes queueHalted and repeats the call until farm confirms it.
-func (l *load) resume(ctx context.Context, c *tasks.Client) {
-	for ctx.Err() == nil && c.ResumeQueue(ctx, queueHalted) != nil {
-		_ = sleep(ctx, pauseBetween)
+func (l *loadGenerator) resume(ctx context.Context, client *tasks.Client) {
+	for ctx.Err() == nil && client.ResumeQueue(ctx, queueHalted) != nil {
+		_ = sleep(ctx, shortPause)
 	}
 }
 
 // logTime returns a time of the log's clock. It is not before the time of any acknowledged
 // command, and not after the time of any later command.
-func (l *load) logTime(ctx context.Context, c *tasks.Client) (time.Time, error) {
+func (l *loadGenerator) logTime(ctx context.Context, client *tasks.Client) (time.Time, error) {
 	// A task that never runs yields the log time of its submission.
-	h, err := c.Submit(ctx, tasks.Task{Source: "1", Delay: time.Hour})
+	task, err := client.Submit(ctx, tasks.Task{Source: "1", Delay: time.Hour})
 	if err != nil {
 		return time.Time{}, err
 	}
-	i, err := h.Cancel(ctx)
+	info, err := task.Cancel(ctx)
 	if err != nil {
 		return time.Time{}, err
 	}
-	return i.Submitted, nil
+	return info.Submitted, nil
 }
 
 // queueCall makes a call of one of the kinds in this file.
-func (l *load) queueCall(ctx context.Context, c *tasks.Client, o *Op, r *rand.Rand) {
-	switch o.Kind {
+func (l *loadGenerator) queueCall(ctx context.Context, client *tasks.Client, op *Op, r *rand.Rand) {
+	switch op.Kind {
 	case opHandler:
-		l.submitAndWait(ctx, c, o, handlerTask(handlerInput{N: o.Arg, Duration: randomShort(r)}, tasks.Task{Delay: randomDelay(r)}, r))
+		l.submitAndWait(ctx, client, op, handlerTask(handlerInput{N: op.Arg, Duration: randomShort(r)}, tasks.Task{Delay: randomDelay(r)}, r))
 	case opQueued:
-		x := tasks.Task{Queue: queueRanked, Priority: r.IntN(priorities)} // the most frequent queue, so that tasks wait in it
+		task := tasks.Task{Queue: queueRanked, Priority: r.IntN(priorities)} // the most frequent queue, so that tasks wait in it
 		if r.IntN(3) > 0 {
-			x.Queue = queueNames[r.IntN(len(queueNames))]
+			task.Queue = queueNames[r.IntN(len(queueNames))]
 		}
-		if x.Queue == queueKeyed {
-			x.Key = fmt.Sprint("key-", r.IntN(queueKeys))
+		if task.Queue == queueKeyed {
+			task.Key = fmt.Sprint("key-", r.IntN(queueKeys))
 		}
-		l.submitAndWait(ctx, c, o, l.cellOrHandler(o, x, r))
+		l.submitAndWait(ctx, client, op, l.cellOrHandler(op, task, r))
 	case opUnique:
-		x := tasks.Task{Unique: tasks.Unique{Key: fmt.Sprint("only-", r.IntN(uniqueKeys))}}
-		long := false
-		switch r.IntN(3) {
-		case 0:
-			x.Unique.While = tasks.WhileQueued
-			x.Queue = queuePair // limited, so that some tasks wait
-		case 1:
-			x.Unique.For = time.Duration(1+r.IntN(2000)) * time.Millisecond
-		default:
-			long = true
-		}
-		x.Unique.Key += "-" + string(x.Unique.While) // each way to hold a key has keys of its own
-		if x.Unique.For > 0 {
-			x.Unique.Key += "for"
-		}
-		// A long task: its worker can die while it owns the key, and other calls ask for the key
-		// during its next attempt.
-		if long {
-			x = handlerTask(handlerInput{N: o.Arg, Duration: uniqueTask}, x, r)
-		} else {
-			x = l.cellOrHandler(o, x, r)
-		}
-		l.submitAndWait(ctx, c, o, x)
+		l.submitAndWait(ctx, client, op, l.taskWithUniqueKey(op, r))
 	case opAfter:
-		l.submitDependent(ctx, c, o, r)
+		l.submitDependent(ctx, client, op, r)
 	}
 }
 
-func randomShort(r *rand.Rand) time.Duration { return time.Duration(r.Int64N(int64(shortTask))) }
+// taskWithUniqueKey returns a task that holds a unique key in one of three ways: while it is
+// queued, for some time, or until its end. Each way has keys of its own.
+func (l *loadGenerator) taskWithUniqueKey(op *Op, r *rand.Rand) tasks.Task {
+	task := tasks.Task{Unique: tasks.Unique{Key: fmt.Sprintf("only-%d-", r.IntN(uniqueKeys))}}
+	switch r.IntN(3) {
+	case 0:
+		task.Unique.While = tasks.WhileQueued
+		task.Unique.Key += string(tasks.WhileQueued)
+		task.Queue = queuePair // limited, so that some tasks wait
+		return l.cellOrHandler(op, task, r)
+	case 1:
+		task.Unique.For = time.Duration(1+r.IntN(2000)) * time.Millisecond
+		task.Unique.Key += "for"
+		return l.cellOrHandler(op, task, r)
+	}
+	// This task is long. Its worker can die while it owns the key, and other calls ask for the key
+	// during its next attempt.
+	return handlerTask(handlerInput{N: op.Arg, Duration: uniqueTaskDuration}, task, r)
+}
+
+// randomShort returns the random duration of a short task.
+func randomShort(r *rand.Rand) time.Duration {
+	return time.Duration(r.Int64N(int64(shortTaskDuration)))
+}
 
 // randomDelay returns a random delay, which is usually 0.
 func randomDelay(r *rand.Rand) time.Duration {
@@ -223,158 +224,168 @@ func randomDelay(r *rand.Rand) time.Duration {
 
 // handlerTask returns a task that calls the handler. In one of ten tasks, the first attempt
 // postpones the task.
-func handlerTask(o handlerInput, x tasks.Task, r *rand.Rand) tasks.Task {
+func handlerTask(input handlerInput, task tasks.Task, r *rand.Rand) tasks.Task {
 	if r.IntN(10) == 0 {
-		o.Snooze = time.Duration(r.IntN(1000)) * time.Millisecond
+		input.Snooze = time.Duration(r.IntN(1000)) * time.Millisecond
 	}
-	x.Handler = handlerName
-	x.Input, _ = json.Marshal(o) // a handlerInput can always be encoded
-	return x
+	task.Handler = handlerName
+	task.Input, _ = json.Marshal(input) // a handlerInput can always be encoded
+	return task
 }
 
 // cellOrHandler returns a task for either a handler worker or a node.
-func (l *load) cellOrHandler(o *Op, x tasks.Task, r *rand.Rand) tasks.Task {
+func (l *loadGenerator) cellOrHandler(op *Op, task tasks.Task, r *rand.Rand) tasks.Task {
 	if r.IntN(2) == 0 {
-		return handlerTask(handlerInput{N: o.Arg, Duration: randomShort(r)}, x, r)
+		return handlerTask(handlerInput{N: op.Arg, Duration: randomShort(r)}, task, r)
 	}
-	x.Source = fmt.Sprintf("import \"time\"\ntime.Sleep(%d)\n%d", randomShort(r), o.Arg*o.Arg)
-	return l.withEngine(x)
+	task.Source = fmt.Sprintf("import \"time\"\ntime.Sleep(%d)\n%d", randomShort(r), op.Arg*op.Arg)
+	return l.withEngine(task)
 }
 
 // submitAndWait submits a task and waits for its end. If another task holds the unique key,
 // the call also counts as answered.
-func (l *load) submitAndWait(ctx context.Context, c *tasks.Client, o *Op, x tasks.Task) {
-	o.Task = tasks.NewID()
-	x.ID = o.Task
+func (l *loadGenerator) submitAndWait(ctx context.Context, client *tasks.Client, op *Op, task tasks.Task) {
+	op.Task = tasks.NewID()
+	task.ID = op.Task
 	l.requests.mu.Lock()
-	l.requests.tasks[x.ID] = x
+	l.requests.tasks[task.ID] = task
 	l.requests.mu.Unlock()
-	l.history.call(o)
-	h, err := c.Submit(ctx, x)
+	l.history.recordCall(op)
+	submitted, err := client.Submit(ctx, task)
 	if err != nil {
-		l.answer(o, err, nil)
+		l.recordAnswer(op, err, nil)
 		return
 	}
-	if h.Duplicate {
+	if submitted.Duplicate {
 		l.requests.mu.Lock()
-		l.requests.duplicates = append(l.requests.duplicates, duplicate{x.Unique.Key, h.ID})
+		l.requests.duplicates = append(l.requests.duplicates, duplicateAnswer{task.Unique.Key, submitted.ID})
 		l.requests.mu.Unlock()
-		l.history.answer(o, func(o *Op) { o.Outcome, o.Task, o.Error = answered, "", "the unique key is with "+h.ID })
+		l.history.recordAnswer(op, func(op *Op) {
+			op.Outcome = outcomeAnswered
+			op.Task = "" // farm has created no task with this ID
+			op.Error = "the unique key is with " + submitted.ID
+		})
 		return
 	}
-	l.history.answer(o, func(o *Op) { o.Outcome = submitted })
-	i, err := h.Wait(ctx)
-	if err != nil && i == nil {
-		return // the end is unknown; resolve asks for it later
+	l.history.recordAnswer(op, func(op *Op) { op.Outcome = outcomeSubmitted })
+	info, err := submitted.Wait(ctx)
+	if err != nil && info == nil {
+		return // the end is unknown; awaitFinalStates asks for it later
 	}
-	l.answer(o, err, i)
+	l.recordAnswer(op, err, info)
 	l.mu.Lock()
-	l.ended = append(l.ended, o)
+	l.endedOps = append(l.endedOps, op)
 	l.mu.Unlock()
 }
 
 // submitDependent submits two tasks and one that depends on both.
-func (l *load) submitDependent(ctx context.Context, c *tasks.Client, o *Op, r *rand.Rand) {
-	next := tasks.Task{Namespace: o.Namespace, Source: "n++\nn", Retries: payRetries, AfterWhen: []tasks.When{tasks.AllSucceeded, tasks.AnySucceeded, tasks.AllFinished}[r.IntN(3)]}
+func (l *loadGenerator) submitDependent(ctx context.Context, client *tasks.Client, op *Op, r *rand.Rand) {
+	when := []tasks.When{tasks.AllSucceeded, tasks.AnySucceeded, tasks.AllFinished}[r.IntN(3)]
+	next := tasks.Task{Namespace: op.Namespace, Source: "n++\nn", Retries: ampleRetries, AfterWhen: when}
 	var parents sync.WaitGroup
 	defer parents.Wait()
 	for k := range 2 {
-		p := &Op{Client: o.Client, Kind: opParent, Arg: o.Arg + k}
-		work := handlerInput{N: p.Arg, Duration: 2 * randomShort(r)}
+		parent := &Op{Client: op.Client, Kind: opParent, Arg: op.Arg + k}
+		input := handlerInput{N: parent.Arg, Duration: 2 * randomShort(r)}
 		if r.IntN(4) == 0 {
-			p.Kind, work.Fail = opRefuse, true
+			parent.Kind = opRefuse
+			input.Fail = true
 		}
-		x := handlerTask(work, tasks.Task{}, r)
-		x.ID = tasks.NewID()
-		p.Task = x.ID
+		task := handlerTask(input, tasks.Task{}, r)
+		task.ID = tasks.NewID()
+		parent.Task = task.ID
 		l.requests.mu.Lock()
-		l.requests.tasks[x.ID] = x
+		l.requests.tasks[task.ID] = task
 		l.requests.mu.Unlock()
-		l.history.call(p)
-		h, err := c.Submit(ctx, x)
+		l.history.recordCall(parent)
+		submitted, err := client.Submit(ctx, task)
 		if err != nil {
-			l.answer(p, err, nil)
+			l.recordAnswer(parent, err, nil)
 			return
 		}
-		l.history.answer(p, func(o *Op) { o.Outcome = submitted })
-		next.After = append(next.After, h.ID)
+		l.history.recordAnswer(parent, func(op *Op) { op.Outcome = outcomeSubmitted })
+		next.After = append(next.After, submitted.ID)
 		parents.Go(func() {
-			if i, err := h.Wait(ctx); i != nil {
-				l.answer(p, err, i)
+			if info, err := submitted.Wait(ctx); info != nil {
+				l.recordAnswer(parent, err, info)
 			}
 		})
 	}
-	o.Kind = opNext
-	l.submitAndWait(ctx, c, o, l.withEngine(next))
+	op.Kind = opNext
+	l.submitAndWait(ctx, client, op, l.withEngine(next))
 }
 
 // ---- checks ----
 
-// checkQueueTasks compares the tasks with the requests in x.load.requests. It uses the times that
+// checkQueueTasks compares the tasks with the requests in h.load.requests. It uses the times that
 // farm recorded in the log.
-func (x *run) checkQueueTasks(ctx context.Context, cl *tasks.Client, ops []*Op, ends map[string]*tasks.Info) error {
-	if !x.load.wantsQueues() {
+func (h *harness) checkQueueTasks(ctx context.Context, client *tasks.Client, ops []*Op, finalStates map[string]*tasks.Info) error {
+	if !h.load.wantsQueues() {
 		return nil
 	}
-	var list []*tasks.Info // sorted by start time below
-	for _, o := range ops {
-		if i := ends[o.Task]; i != nil && slices.Contains(queueKinds, o.Kind) {
-			x.checkResult(o, i)
-			if !i.Started.IsZero() {
-				list = append(list, i)
+	var started []*tasks.Info // the checks need these tasks in the order of their starts
+	for _, op := range ops {
+		if info := finalStates[op.Task]; info != nil && slices.Contains(queueKinds, op.Kind) {
+			h.checkResult(op, info)
+			if !info.Started.IsZero() {
+				started = append(started, info)
 			}
 		}
 	}
-	slices.SortStableFunc(list, func(a, b *tasks.Info) int { return a.Started.Compare(b.Started) })
-	x.checkLimits(list)
-	x.checkPauses(list)
-	x.checkPriorities(list)
-	x.checkUnique(ends)
-	x.checkTimes(list, ends)
-	return x.checkSchedules(ctx, cl)
+	slices.SortStableFunc(started, func(a, b *tasks.Info) int { return a.Started.Compare(b.Started) })
+	h.checkLimits(started)
+	h.checkPauses(started)
+	h.checkPriorities(started)
+	h.checkUnique(finalStates)
+	h.checkTimes(started, finalStates)
+	return h.checkSchedules(ctx, client)
 }
 
 // checkResult checks the result of a handler, which is the square of its input.
-func (x *run) checkResult(o *Op, i *tasks.Info) {
-	if o.Kind == opNext || i.State != tasks.Succeeded {
+func (h *harness) checkResult(op *Op, info *tasks.Info) {
+	if op.Kind == opNext || info.State != tasks.Succeeded {
 		return
 	}
-	if string(i.Value) != fmt.Sprint(o.Arg*o.Arg) {
-		x.violate(promiseOnce, "the result of task %s (%s) is %s, want the square of %d", o.Task, o.Kind, i.Value, o.Arg)
+	if string(info.Value) != fmt.Sprint(op.Arg*op.Arg) {
+		h.violate(promiseOnce, "the result of task %s (%s) is %s, want the square of %d", op.Task, op.Kind, info.Value, op.Arg)
 	}
 }
 
 // checkLimits checks the concurrency limits and the rates of all queues and keys. Farm keeps
 // the times of a task's last attempt only, so the check does not see the earlier attempts.
-func (x *run) checkLimits(list []*tasks.Info) {
-	n := 0
+func (h *harness) checkLimits(started []*tasks.Info) {
+	count := 0
 	for _, name := range queueNames {
-		in := filterTasks(list, func(i *tasks.Info) bool { return i.Queue == name })
-		n += len(in)
-		x.checkLimit("queue "+name, queueLimits[name].Concurrency, queueLimits[name].Rate, in)
+		inQueue := filterTasks(started, func(info *tasks.Info) bool { return info.Queue == name })
+		count += len(inQueue)
+		limits := queueLimits[name]
+		h.checkLimit("queue "+name, limits.Concurrency, limits.Rate, inQueue)
 		for k := range queueKeys {
 			key := fmt.Sprint("key-", k)
-			x.checkLimit("key "+key+" of queue "+name, queueLimits[name].KeyConcurrency, queueLimits[name].KeyRate, filterTasks(in, func(i *tasks.Info) bool { return i.Key == key }))
+			withKey := filterTasks(inQueue, func(info *tasks.Info) bool { return info.Key == key })
+			h.checkLimit("key "+key+" of queue "+name, limits.KeyConcurrency, limits.KeyRate, withKey)
 		}
 	}
-	x.checked("%d tasks in %d queues obeyed all limits and rates", n, len(queueNames))
+	h.recordCheck("%d tasks in %d queues obeyed all limits and rates", count, len(queueNames))
 }
 
-func filterTasks(list []*tasks.Info, is func(*tasks.Info) bool) []*tasks.Info {
-	return slices.DeleteFunc(slices.Clone(list), func(i *tasks.Info) bool { return !is(i) })
+func filterTasks(list []*tasks.Info, keep func(*tasks.Info) bool) []*tasks.Info {
+	return slices.DeleteFunc(slices.Clone(list), func(info *tasks.Info) bool { return !keep(info) })
 }
 
-func (x *run) checkLimit(what string, most *int, rate *tasks.Rate, list []*tasks.Info) {
-	if most != nil {
-		for k, a := range list {
-			n := 1
-			for _, b := range list[:k] {
-				if b.Finished.After(a.Started) {
-					n++
+// checkLimit checks the tasks of one queue or key against a concurrency limit and a rate. Nil means
+// no limit.
+func (h *harness) checkLimit(what string, concurrency *int, rate *tasks.Rate, started []*tasks.Info) {
+	if concurrency != nil {
+		for k, task := range started {
+			running := 1
+			for _, earlier := range started[:k] {
+				if earlier.Finished.After(task.Started) {
+					running++
 				}
 			}
-			if n > *most {
-				x.violate(promiseLimits, "%d tasks of %s ran at once when %s started, the limit is %d", n, what, a.ID, *most)
+			if running > *concurrency {
+				h.violate(promiseLimits, "%d tasks of %s ran at once when %s started, the limit is %d", running, what, task.ID, *concurrency)
 			}
 		}
 	}
@@ -383,24 +394,24 @@ func (x *run) checkLimit(what string, most *int, rate *tasks.Rate, list []*tasks
 	}
 	// The list is sorted by start time. Any burst+1 starts must span at least one interval.
 	interval, burst := rate.Per/time.Duration(rate.Count), max(rate.Burst, 1)
-	for k := burst; k < len(list); k++ {
-		if d := list[k].Started.Sub(list[k-burst].Started); d < interval {
-			x.violate(promiseLimits, "%d tasks of %s started within %v, faster than the rate; the last was %s", burst+1, what, d, list[k].ID)
+	for k := burst; k < len(started); k++ {
+		if d := started[k].Started.Sub(started[k-burst].Started); d < interval {
+			h.violate(promiseLimits, "%d tasks of %s started within %v, faster than the rate; the last was %s", burst+1, what, d, started[k].ID)
 		}
 	}
 }
 
 // checkPauses checks that no task of queueHalted started during a pause.
-func (x *run) checkPauses(list []*tasks.Info) {
-	pauses := x.load.requests.pauses
-	for _, i := range list {
+func (h *harness) checkPauses(started []*tasks.Info) {
+	pauses := h.load.requests.pauses
+	for _, info := range started {
 		for _, p := range pauses {
-			if i.Queue == queueHalted && i.Started.After(p.from) && i.Started.Before(p.to) {
-				x.violate(promiseLimits, "task %s started at %v, but its queue was paused from %v to %v", i.ID, i.Started, p.from, p.to)
+			if info.Queue == queueHalted && info.Started.After(p.from) && info.Started.Before(p.to) {
+				h.violate(promiseLimits, "task %s started at %v, but its queue was paused from %v to %v", info.ID, info.Started, p.from, p.to)
 			}
 		}
 	}
-	x.checked("no task of a paused queue started, in %d pauses", len(pauses))
+	h.recordCheck("no task of a paused queue started, in %d pauses", len(pauses))
 }
 
 // checkPriorities checks the order in the queue with priorities. Of two waiting tasks that the
@@ -410,175 +421,177 @@ func (x *run) checkPauses(list []*tasks.Info) {
 // Started is the start of the last attempt. So the overtaken task must be in its first attempt, or
 // it may have started in time before. The order by age also counts only for a first attempt of the
 // overtaking task.
-func (x *run) checkPriorities(list []*tasks.Info) {
-	list = filterTasks(list, func(i *tasks.Info) bool { return i.Queue == queueRanked })
-	asked := x.load.requests.tasks
-	n := 0
-	for k, a := range list {
-		for _, b := range list[k+1:] {
-			// Compare only if b was waiting when a started.
-			wasWaiting := b.Attempt == 1 && b.Submitted.Before(a.Started) && a.Started.Before(b.Started)
-			if !wasWaiting || a.Handler != b.Handler {
+func (h *harness) checkPriorities(started []*tasks.Info) {
+	started = filterTasks(started, func(info *tasks.Info) bool { return info.Queue == queueRanked })
+	requested := h.load.requests.tasks
+	pairs := 0
+	for k, first := range started {
+		for _, second := range started[k+1:] {
+			// Compare only if the second task was waiting when the first one started.
+			wasWaiting := second.Attempt == 1 && second.Submitted.Before(first.Started) && first.Started.Before(second.Started)
+			if !wasWaiting || first.Handler != second.Handler {
 				continue
 			}
-			n++
-			pa, pb := asked[a.ID].Priority, asked[b.ID].Priority
-			overtookOlder := pa == pb && b.Submitted.Before(a.Submitted) && a.Attempt == 1
-			if pa < pb || overtookOlder {
-				x.violate(promiseLimits, "task %s with priority %d, submitted at %v, started before the waiting task %s with priority %d, submitted at %v", a.ID, pa, a.Submitted, b.ID, pb, b.Submitted)
+			pairs++
+			firstPriority, secondPriority := requested[first.ID].Priority, requested[second.ID].Priority
+			overtookOlder := firstPriority == secondPriority && second.Submitted.Before(first.Submitted) && first.Attempt == 1
+			if firstPriority < secondPriority || overtookOlder {
+				h.violate(promiseLimits, "task %s with priority %d, submitted at %v, started before the waiting task %s with priority %d, submitted at %v", first.ID, firstPriority, first.Submitted, second.ID, secondPriority, second.Submitted)
 			}
 		}
 	}
-	x.checked("%d pairs of waiting tasks started in the order of their priorities", n)
+	h.recordCheck("%d pairs of waiting tasks started in the order of their priorities", pairs)
 }
 
 // checkUnique checks that no two tasks held a unique key at the same time. It also checks
 // each answer that named another task as the owner of a key.
-func (x *run) checkUnique(ends map[string]*tasks.Info) {
+func (h *harness) checkUnique(finalStates map[string]*tasks.Info) {
 	owners := map[string][]*tasks.Info{}
-	for _, i := range ends { // the order does not matter, because each list is sorted below
-		if i.UniqueKey != "" {
-			owners[i.UniqueKey] = append(owners[i.UniqueKey], i)
+	for _, info := range finalStates { // the order does not matter, because each list is sorted below
+		if info.UniqueKey != "" {
+			owners[info.UniqueKey] = append(owners[info.UniqueKey], info)
 		}
 	}
-	n := 0
+	count := 0
 	for key, list := range owners {
-		n += len(list)
+		count += len(list)
 		slices.SortFunc(list, func(a, b *tasks.Info) int {
 			// One log entry can accept a task, start it, and accept the next one with its key.
-			return cmp.Or(a.Submitted.Compare(b.Submitted), x.uniqueUntil(a).Compare(x.uniqueUntil(b)))
+			return cmp.Or(a.Submitted.Compare(b.Submitted), h.uniqueKeyReleaseTime(a).Compare(h.uniqueKeyReleaseTime(b)))
 		})
-		for k, b := range list[1:] {
-			a := list[k]
-			if until := x.uniqueUntil(a); b.Submitted.Before(until) {
-				x.violate(promiseUnique, "task %s was accepted at %v with unique key %s, which task %s held until %v", b.ID, b.Submitted, key, a.ID, until)
+		for k, next := range list[1:] {
+			previous := list[k]
+			if until := h.uniqueKeyReleaseTime(previous); next.Submitted.Before(until) {
+				h.violate(promiseUnique, "task %s was accepted at %v with unique key %s, which task %s held until %v", next.ID, next.Submitted, key, previous.ID, until)
 			}
 		}
 	}
-	for _, t := range x.load.requests.duplicates {
-		if i := ends[t.owner]; i == nil || i.UniqueKey != t.key {
-			x.violate(promiseUnique, "farm named task %s as the holder of unique key %s, but it does not hold the key", t.owner, t.key)
+	for _, duplicate := range h.load.requests.duplicates {
+		if info := finalStates[duplicate.owner]; info == nil || info.UniqueKey != duplicate.key {
+			h.violate(promiseUnique, "farm named task %s as the holder of unique key %s, but it does not hold the key", duplicate.owner, duplicate.key)
 		}
 	}
-	x.checked("%d tasks with %d unique keys never held a key together; farm refused %d duplicates", n, len(owners), len(x.load.requests.duplicates))
+	h.recordCheck("%d tasks with %d unique keys never held a key together; farm refused %d duplicates", count, len(owners), len(h.load.requests.duplicates))
 }
 
-// uniqueUntil returns the time at which a task has released its unique key. It is the zero time if
-// the time is unknown, because only the start of the last attempt is known.
-func (x *run) uniqueUntil(i *tasks.Info) time.Time {
-	switch u := x.load.requests.tasks[i.ID].Unique; {
+// uniqueKeyReleaseTime returns the time at which a task has released its unique key. It is the zero
+// time if the time is unknown, because only the start of the last attempt is known.
+func (h *harness) uniqueKeyReleaseTime(info *tasks.Info) time.Time {
+	switch u := h.load.requests.tasks[info.ID].Unique; {
 	case u.For > 0:
-		return i.Submitted.Add(u.For)
-	case u.While == tasks.WhileQueued && i.Attempt > 1:
+		return info.Submitted.Add(u.For)
+	case u.While == tasks.WhileQueued && info.Attempt > 1:
 		return time.Time{}
 	case u.While == tasks.WhileQueued:
-		return i.Started
+		return info.Started
 	}
-	return i.Finished
+	return info.Finished
 }
 
 // checkTimes checks that no task started before the end of its delay or before its
 // dependencies permitted it, and that farm refused only tasks whose dependencies cannot be
 // met.
-func (x *run) checkTimes(list []*tasks.Info, ends map[string]*tasks.Info) {
-	delayed, after := 0, 0
-	for _, i := range list {
-		if d := x.load.requests.tasks[i.ID].Delay; d > 0 {
+func (h *harness) checkTimes(started []*tasks.Info, finalStates map[string]*tasks.Info) {
+	delayed, dependent := 0, 0
+	for _, info := range started {
+		if d := h.load.requests.tasks[info.ID].Delay; d > 0 {
 			delayed++
-			if i.Started.Sub(i.Submitted) < d {
-				x.violate(promiseTimes, "task %s started %v after its submission, although its delay is %v", i.ID, i.Started.Sub(i.Submitted), d)
+			if info.Started.Sub(info.Submitted) < d {
+				h.violate(promiseTimes, "task %s started %v after its submission, although its delay is %v", info.ID, info.Started.Sub(info.Submitted), d)
 			}
 		}
 	}
-	for _, i := range ends {
-		if len(i.After) == 0 {
+	for _, info := range finalStates {
+		if len(info.After) == 0 {
 			continue
 		}
-		after++
-		good, last, first := 0, time.Time{}, time.Time{}
-		for _, id := range i.After {
-			p := ends[id]
-			if p == nil {
-				x.violate(promiseDurable, "task %s, on which task %s depends, does not exist", id, i.ID)
+		dependent++
+		succeeded := 0
+		var firstSuccess, lastEnd time.Time
+		for _, id := range info.After {
+			dependency := finalStates[id]
+			if dependency == nil {
+				h.violate(promiseDurable, "task %s, on which task %s depends, does not exist", id, info.ID)
 				continue
 			}
-			if p.Finished.After(last) {
-				last = p.Finished
+			if dependency.Finished.After(lastEnd) {
+				lastEnd = dependency.Finished
 			}
-			if p.State == tasks.Succeeded {
-				good++
-				if first.IsZero() || p.Finished.Before(first) {
-					first = p.Finished
+			if dependency.State == tasks.Succeeded {
+				succeeded++
+				if firstSuccess.IsZero() || dependency.Finished.Before(firstSuccess) {
+					firstSuccess = dependency.Finished
 				}
 			}
 		}
-		x.checkAfter(i, good, first, last)
+		h.checkDependentTask(info, succeeded, firstSuccess, lastEnd)
 	}
-	x.checked("%d tasks with a delay and %d with dependencies started at the right time", delayed, after)
+	h.recordCheck("%d tasks with a delay and %d with dependencies started at the right time", delayed, dependent)
 }
 
-// checkAfter checks a task with dependencies. good is the number of successful dependencies,
-// first the time of the first success, and last the time when all dependencies had finished.
-func (x *run) checkAfter(i *tasks.Info, good int, first, last time.Time) {
-	from, canRun := last, true
-	switch i.AfterWhen {
+// checkDependentTask checks a task with dependencies, of which so many have succeeded. firstSuccess
+// is the time at which the first of those finished, and lastEnd the time at which all dependencies
+// had finished.
+func (h *harness) checkDependentTask(info *tasks.Info, succeeded int, firstSuccess, lastEnd time.Time) {
+	earliestStart, canRun := lastEnd, true
+	switch info.AfterWhen {
 	case tasks.AnySucceeded:
-		from, canRun = first, good > 0
+		earliestStart, canRun = firstSuccess, succeeded > 0
 	case tasks.AllFinished: // the task can always run
 	default:
-		canRun = good == len(i.After)
+		canRun = succeeded == len(info.After)
 	}
-	refused := i.Error != nil && i.Error.Kind == "dependency"
+	refused := info.Error != nil && info.Error.Kind == "dependency"
 	switch {
-	case refused && canRun, !refused && !canRun:
-		x.violate(promiseTimes, "task %s is %s (%v), which contradicts its %d dependencies with condition %q, of which %d succeeded", i.ID, i.State, i.Error, len(i.After), i.AfterWhen, good)
-	case !refused && i.Started.Before(from):
-		x.violate(promiseTimes, "task %s started %v before its dependencies permitted it", i.ID, from.Sub(i.Started))
+	case refused == canRun: // farm must refuse exactly the tasks that cannot run
+		h.violate(promiseTimes, "task %s is %s (%v), which contradicts its %d dependencies with condition %q, of which %d succeeded", info.ID, info.State, info.Error, len(info.After), info.AfterWhen, succeeded)
+	case !refused && info.Started.Before(earliestStart):
+		h.violate(promiseTimes, "task %s started %v before its dependencies permitted it", info.ID, earliestStart.Sub(info.Started))
 	}
 }
 
 // checkSchedules checks that each schedule submitted exactly one task for each of its times, and
 // that these tasks ran.
-func (x *run) checkSchedules(ctx context.Context, cl *tasks.Client) error {
-	limited, cancel := context.WithTimeout(ctx, patience)
+func (h *harness) checkSchedules(ctx context.Context, client *tasks.Client) error {
+	limited, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	n := 0
-	for name, first := range x.load.requests.firstTimes {
-		s, err := cl.PauseSchedule(limited, name)
+	allTimes := 0
+	for name, first := range h.load.requests.firstTimes {
+		schedule, err := client.PauseSchedule(limited, name)
 		if err != nil {
 			return err
 		}
-		done, times := 0, 0
-		for at := first; !at.After(s.Last); at = at.Add(everyTick) {
+		succeeded, times := 0, 0
+		for at := first; !at.After(schedule.Last); at = at.Add(scheduleInterval) {
 			times++
 			// The ID that a schedule gives its task.
 			id := name + "." + at.UTC().Format("20060102T150405Z")
-			i, err := cl.Wait(limited, id)
+			info, err := client.Wait(limited, id)
 			switch {
-			case errors.Is(err, tasks.ErrNotFound) && i == nil:
-				x.violate(promiseTicks, "task %s of a schedule does not exist", id)
+			case errors.Is(err, tasks.ErrNotFound) && info == nil:
+				h.violate(promiseTicks, "task %s of a schedule does not exist", id)
 				continue
-			case i == nil:
-				x.violate(promiseLive, "task %s did not end: %v", id, err)
+			case info == nil:
+				h.violate(promiseLive, "task %s did not end: %v", id, err)
 				continue
-			case i.State == tasks.Succeeded:
-				done++
-			case !strings.Contains(fmt.Sprint(i.Causes), "lost"):
-				x.violate(promiseBlame, "task %s is %s: %v", id, i.State, i.Error)
+			case info.State == tasks.Succeeded:
+				succeeded++
+			case !strings.Contains(fmt.Sprint(info.Causes), "lost"): // only lost workers excuse a failure
+				h.violate(promiseBlame, "task %s is %s: %v", id, info.State, info.Error)
 			}
-			if i.Submitted.Before(at) {
-				x.violate(promiseTicks, "task %s was submitted %v early", id, at.Sub(i.Submitted))
+			if info.Submitted.Before(at) {
+				h.violate(promiseTicks, "task %s was submitted %v early", id, at.Sub(info.Submitted))
 			}
 		}
 		counted := 0
-		if err := cl.Namespace(name).Get(limited, "n", &counted); err != nil {
+		if err := client.Namespace(name).Get(limited, "n", &counted); err != nil {
 			return err
 		}
-		if counted != done || s.Submitted != times {
-			x.violate(promiseTicks, "schedule %s has %d times from %v to %v; it submitted %d tasks, of which %d succeeded and increased the counter to %d", name, times, first, s.Last, s.Submitted, done, counted)
+		if counted != succeeded || schedule.Submitted != times {
+			h.violate(promiseTicks, "schedule %s has %d times from %v to %v; it submitted %d tasks, of which %d succeeded and increased the counter to %d", name, times, first, schedule.Last, schedule.Submitted, succeeded, counted)
 		}
-		n += times
+		allTimes += times
 	}
-	x.checked("for %d times of %d schedules, one task was submitted each", n, len(x.load.requests.firstTimes))
+	h.recordCheck("for %d times of %d schedules, one task was submitted each", allTimes, len(h.load.requests.firstTimes))
 	return nil
 }

@@ -32,7 +32,7 @@ func TestCheckUnique(t *testing.T) {
 		{"an earlier attempt started in that entry", queued, []*tasks.Info{info("b", 0, 2, 3), retried}, 0},
 	} {
 		t.Run(x.name, func(t *testing.T) {
-			r := &run{options: RunOptions{Logf: t.Logf}, load: &load{requests: requests{tasks: map[string]tasks.Task{}}}, report: &Report{}, history: &history{begun: time.Now()}}
+			r := &harness{options: RunOptions{Logf: t.Logf}, load: &loadGenerator{requests: requests{tasks: map[string]tasks.Task{}}}, report: &Report{}, history: &history{begun: time.Now()}}
 			ends := map[string]*tasks.Info{}
 			for _, i := range x.list {
 				ends[i.ID] = i

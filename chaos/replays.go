@@ -27,19 +27,19 @@ const maxWitnesses = 200
 // placeWitness returns a witness that has begun on the victim. A label cannot send it there,
 // because the label would tie the replay to that node too. So witnesses fill the slots of other
 // nodes until one reaches the victim, and the others are then cancelled.
-func (x *run) placeWitness(ctx context.Context, victim *node) (*tasks.Submitted, error) {
+func (h *harness) placeWitness(ctx context.Context, victim *node) (*tasks.Submitted, error) {
 	var misplaced []*tasks.Submitted
 	for range maxWitnesses {
-		witness, err := x.load.clients[0].Submit(ctx, x.load.withEngine(tasks.Task{Source: witnessSource}))
+		witness, err := h.client().Submit(ctx, h.load.withEngine(tasks.Task{Source: witnessSource}))
 		if err != nil {
 			return nil, err
 		}
-		placed, err := x.beginsOn(ctx, witness, victim)
+		placed, err := h.beginsOn(ctx, witness, victim)
 		if err != nil {
 			return nil, err
 		}
 		if placed {
-			return witness, x.cancelWitnesses(ctx, misplaced)
+			return witness, h.cancelWitnesses(ctx, misplaced)
 		}
 		misplaced = append(misplaced, witness)
 	}
@@ -48,22 +48,22 @@ func (x *run) placeWitness(ctx context.Context, victim *node) (*tasks.Submitted,
 
 // beginsOn waits for the first attempt of a witness, and reports whether it has begun on the
 // victim.
-func (x *run) beginsOn(ctx context.Context, witness *tasks.Submitted, victim *node) (placed bool, err error) {
-	err = x.waitUntil(ctx, "a long task runs", func() bool {
-		i, err := witness.Get(ctx)
-		if err != nil || i.State == tasks.Queued {
+func (h *harness) beginsOn(ctx context.Context, witness *tasks.Submitted, victim *node) (placed bool, err error) {
+	err = h.waitUntil(ctx, "a long task runs", func() bool {
+		info, err := witness.Get(ctx)
+		if err != nil || info.State == tasks.Queued {
 			return false
 		}
-		onVictim := i.State == tasks.Running && i.Attempt == 1 && i.Worker == victim.id
-		placed = onVictim && i.Progress != nil // its progress proves that it has begun
-		return placed || !onVictim
+		onVictim := info.State == tasks.Running && info.Attempt == 1 && info.Worker == victim.id
+		placed = onVictim && info.Progress != nil // its progress proves that it has begun
+		return placed || !onVictim                // on the victim, wait for the progress
 	})
 	return placed, err
 }
 
-func (x *run) cancelWitnesses(ctx context.Context, witnesses []*tasks.Submitted) error {
+func (h *harness) cancelWitnesses(ctx context.Context, witnesses []*tasks.Submitted) error {
 	for _, witness := range witnesses {
-		if _, err := x.load.clients[0].Cancel(ctx, witness.ID); err != nil {
+		if _, err := h.client().Cancel(ctx, witness.ID); err != nil {
 			return err
 		}
 	}
@@ -71,42 +71,42 @@ func (x *run) cancelWitnesses(ctx context.Context, witnesses []*tasks.Submitted)
 }
 
 // awaitReplay waits for the end of a witness while its node is down, and counts its replay.
-func (x *run) awaitReplay(ctx context.Context, witness *tasks.Submitted, victim *node) error {
-	limited, cancel := context.WithTimeout(ctx, patience)
+func (h *harness) awaitReplay(ctx context.Context, witness *tasks.Submitted, victim *node) error {
+	limited, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	i, err := witness.Wait(limited)
+	info, err := witness.Wait(limited)
 	if err != nil && ctx.Err() == nil {
-		x.violate(promiseLive, "task %s ran on the killed node %s, and no other node has completed it: %v", witness.ID, victim.id, err)
+		h.violate(promiseLive, "task %s ran on the killed node %s, and no other node has completed it: %v", witness.ID, victim.id, err)
 	}
-	if err == nil && i.Worker != victim.id {
-		x.report.Replayed++
+	if err == nil && info.Worker != victim.id {
+		h.report.Replayed++
 	}
 	return err
 }
 
 // checkReplays adds the replayed tasks of the traffic to the report.
-func (x *run) checkReplays(ends map[string]*tasks.Info) {
-	for _, i := range ends {
-		if wasReplayed(i) {
-			x.report.Replayed++
+func (h *harness) checkReplays(finalStates map[string]*tasks.Info) {
+	for _, info := range finalStates {
+		if wasReplayed(info) {
+			h.report.Replayed++
 		}
 	}
-	if !x.scenario.needsReplays {
+	if !h.scenario.needsReplays {
 		return
 	}
-	if x.report.Replayed == 0 {
-		x.violate(promiseLive, "no task was replayed on a surviving node")
+	if h.report.Replayed == 0 {
+		h.violate(promiseLive, "no task was replayed on a surviving node")
 	}
-	x.checked("%d tasks were replayed on surviving nodes", x.report.Replayed)
+	h.recordCheck("%d tasks were replayed on surviving nodes", h.report.Replayed)
 }
 
 // wasReplayed reports whether the record of a task shows that it has lost a worker, and has
 // succeeded on another one. The number of the attempt would not do: it also rises after a retry,
 // and when a worker returns a task that it has not begun.
-func wasReplayed(i *tasks.Info) bool {
-	return i.State == tasks.Succeeded && slices.ContainsFunc(i.Causes, func(stored string) bool {
+func wasReplayed(info *tasks.Info) bool {
+	return info.State == tasks.Succeeded && slices.ContainsFunc(info.Causes, func(stored string) bool {
 		_, cause := warning.SplitCause(stored)
 		worker, lost := warning.LostWorker(cause)
-		return lost && worker != i.Worker
+		return lost && worker != info.Worker
 	})
 }

@@ -18,7 +18,7 @@ func TestRunWithoutReplaysFails(t *testing.T) {
 		{"failed", "n2", loss, tasks.Failed, 0},
 		{"retried", "n2", "attempt 1: panic: worker n1 was lost", tasks.Succeeded, 0},
 	} {
-		x := &run{scenario: sample(t, "nodes"), options: RunOptions{Logf: t.Logf}, history: &history{}, report: &Report{}}
+		x := &harness{scenario: sample(t, "nodes"), options: RunOptions{Logf: t.Logf}, history: &history{}, report: &Report{}}
 		x.checkReplays(map[string]*tasks.Info{"a": {State: c.state, Attempt: 2, Worker: c.worker, Causes: []string{c.cause}}})
 		if x.report.Replayed != c.replayed || len(x.report.Violations) != 1-c.replayed {
 			t.Errorf("%s: %d replays, violations %v", c.name, x.report.Replayed, x.report.Violations)

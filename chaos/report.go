@@ -21,7 +21,7 @@ const (
 	promiseTransaction = "tasks are transactions"
 	promiseOrder       = "tasks of a namespace run in the order of submission"
 	promiseReads       = "reads are linearizable"
-	promiseOne         = "all nodes have one state"
+	promiseOneState    = "all nodes have one state"
 	promiseBounded     = "resource usage is limited"
 	promiseBlame       = "only the right tasks get the blame"
 	promiseIntact      = "damage is detected"
@@ -126,23 +126,32 @@ func (r *Report) WriteText(w io.Writer) {
 func WriteTable(w io.Writer, reports []*Report) {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, "SCENARIO\tFAULTS\tACKNOWLEDGED\tREADS\tLOST\tDUPLICATED\tSTALE\tREFUSED\tUNAVAILABLE\tBROKEN PROMISES\tREPLAYED")
-	all := &Report{Scenario: "all"}
-	line := func(r *Report, faults, broken int) {
-		fmt.Fprintf(t, "%s\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%.1fs\t%d\t%d\n", r.Scenario, faults, r.Acknowledged, r.Reads, r.Lost, r.Duplicated, r.Stale, r.Refused, r.Unavailable.Seconds(), broken, r.Replayed)
+	writeLine := func(r *Report, faults, broken int) {
+		fmt.Fprintf(t, "%s\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%.1fs\t%d\t%d\n",
+			r.Scenario, faults, r.Acknowledged, r.Reads, r.Lost, r.Duplicated, r.Stale, r.Refused, r.Unavailable.Seconds(), broken, r.Replayed)
 	}
-	faults, broken := 0, 0
+	total := &Report{Scenario: "all"}
+	totalFaults, totalBroken := 0, 0
 	for _, r := range reports {
-		line(r, len(r.Faults), len(r.Violations))
-		faults, broken = faults+len(r.Faults), broken+len(r.Violations)
-		all.Acknowledged, all.Reads, all.Lost, all.Duplicated = all.Acknowledged+r.Acknowledged, all.Reads+r.Reads, all.Lost+r.Lost, all.Duplicated+r.Duplicated
-		all.Stale, all.Refused, all.Unavailable = all.Stale+r.Stale, all.Refused+r.Refused, max(all.Unavailable, r.Unavailable)
-		all.Replayed += r.Replayed
+		writeLine(r, len(r.Faults), len(r.Violations))
+		totalFaults += len(r.Faults)
+		totalBroken += len(r.Violations)
+		total.Acknowledged += r.Acknowledged
+		total.Reads += r.Reads
+		total.Lost += r.Lost
+		total.Duplicated += r.Duplicated
+		total.Stale += r.Stale
+		total.Refused += r.Refused
+		total.Unavailable = max(total.Unavailable, r.Unavailable)
+		total.Replayed += r.Replayed
 	}
-	line(all, faults, broken)
+	writeLine(total, totalFaults, totalBroken)
 	_ = t.Flush()
 	writeFaults(w, reports)
 }
 
+// writeFaults writes a table with one line for each kind of fault: how often it was injected, and
+// how long the farm paused.
 func writeFaults(w io.Writer, reports []*Report) {
 	counts := FaultCount(reports)
 	outages, gaps := map[string][]time.Duration{}, map[string][]time.Duration{}
@@ -157,10 +166,10 @@ func writeFaults(w io.Writer, reports []*Report) {
 	fmt.Fprintln(w)
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, "FAULT\tTIMES\tNO ACKNOWLEDGEMENT: MEDIAN\tMAX\tNO CELL ENDED: MEDIAN\tMAX\tDESCRIPTION")
-	for _, f := range slices.Sorted(maps.Keys(counts)) {
-		median, most := medianAndMax(outages[f])
-		cells, mostCells := medianAndMax(gaps[f])
-		fmt.Fprintf(t, "%s\t%d\t%s\t%s\t%s\t%s\t%s\n", f, counts[f], median, most, cells, mostCells, faults[f].about)
+	for _, name := range slices.Sorted(maps.Keys(counts)) {
+		medianOutage, longestOutage := medianAndMax(outages[name])
+		medianGap, longestGap := medianAndMax(gaps[name])
+		fmt.Fprintf(t, "%s\t%d\t%s\t%s\t%s\t%s\t%s\n", name, counts[name], medianOutage, longestOutage, medianGap, longestGap, faults[name].about)
 	}
 	_ = t.Flush()
 }

@@ -17,6 +17,9 @@ import (
 	"farm/tasks"
 )
 
+// This file has the course of a run: setUp starts a cluster, testCluster injects the faults under
+// traffic and checks the outcome, and tearDown stops everything.
+
 // RunOptions configure a run.
 type RunOptions struct {
 	Binary   string // path of the farm command
@@ -34,55 +37,54 @@ type RunOptions struct {
 	Logf func(format string, args ...any)
 }
 
-// run is the state of a running scenario.
-type run struct {
+// harness is the state of one run of a scenario.
+type harness struct {
 	scenario       Scenario
 	options        RunOptions
 	dir            string
 	cluster        *cluster
 	history        *history
-	load           *load
+	load           *loadGenerator
 	report         *Report
 	lastNumber     atomic.Int64 // last number used in the name of a namespace or job
 	damagesFound   atomic.Int64 // number of times that farm found damage
 	childrenKilled atomic.Int64 // number of child processes that the harness killed
 
-	ownBefore    Usage          // before the first fault, without child processes
-	mostRefused  uint64         // greatest number of late reports that one node has refused
-	lateCounters []*lateCounter // counters of pauseWorker, for checkLateCounters
-	largeJobs    []*largeJob    // jobs that the farm must still have, the oldest first
-	gaps         *gapMeter      // nil if the scenario does not measure gaps
-	service      service        // empty unless the scenario deploys
-	currentFault string         // name of the present fault
+	usageBeforeWithoutPool Usage          // without the pools of child processes; see withoutPool
+	mostRefused            uint64         // greatest number of late reports that one node has refused
+	lateCounters           []*lateCounter // counters of pauseWorker, for checkLateCounters
+	largeJobs              []*largeJob    // jobs that the farm must still have, the oldest first
+	gaps                   *gapMeter      // nil if the scenario does not measure gaps
+	service                service        // empty unless the scenario deploys
+	currentFault           string         // name of the present fault
 
 	mu sync.Mutex // protects report
 }
 
-// Limits of a run.
 const (
-	maxViolations = 50 // for each promise, so that the report has space for the others
-	maxTold       = 10 // violations of a promise that are printed during the run
-	pauseBetween  = 400 * time.Millisecond
+	defaultNodes        = 3
+	clientConnections   = 4                      // connections that the clients of the traffic share
+	warmUpCalls         = 200                    // acknowledged calls before the first fault
+	maxViolations       = 50                     // for each promise, so that the report has space for the others
+	maxLoggedViolations = 10                     // violations of a promise that are printed during the run
+	shortPause          = 400 * time.Millisecond // after a fault, and before a call is repeated
 )
 
 // Run executes the scenario. An error means that the harness failed. The report contains the
 // violations of farm's promises.
-func (s Scenario) Run(ctx context.Context, o RunOptions) (*Report, error) {
-	if o.Logf == nil {
-		o.Logf = func(string, ...any) {}
+func (s Scenario) Run(ctx context.Context, options RunOptions) (*Report, error) {
+	if options.Logf == nil {
+		options.Logf = func(string, ...any) {}
 	}
-	if o.Nodes == 0 || s.fixture != "" {
-		o.Nodes = max(s.Nodes, 1)
-		if s.Nodes == 0 {
-			o.Nodes = 3
-		}
+	if options.Nodes == 0 || s.fixture != "" { // a fixture fixes the number of nodes
+		options.Nodes = max(cmp.Or(s.Nodes, defaultNodes), 1)
 	}
-	if o.LogStore == "" {
-		o.LogStore = "wal"
+	if options.LogStore == "" {
+		options.LogStore = "wal"
 	}
-	if s.fromRelease && o.OldBinary == "" {
+	if s.fromRelease && options.OldBinary == "" {
 		var err error
-		if o.OldBinary, err = released.Last.Binary(ctx); err != nil {
+		if options.OldBinary, err = released.Last.Binary(ctx); err != nil {
 			return nil, fmt.Errorf("scenario %s: %w", s.Name, err)
 		}
 	}
@@ -91,276 +93,311 @@ func (s Scenario) Run(ctx context.Context, o RunOptions) (*Report, error) {
 			return nil, fmt.Errorf("scenario %s: %w", s.Name, err)
 		}
 	}
-	dir, err := os.MkdirTemp(o.Dir, "farm-chaos-"+s.Name+"-")
+	dir, err := os.MkdirTemp(options.Dir, "farm-chaos-"+s.Name+"-")
 	if err != nil {
 		return nil, err
 	}
-	x := &run{scenario: s, options: o, dir: dir, report: &Report{Scenario: s.Name, Seed: o.Seed, Nodes: o.Nodes, LogStore: o.LogStore, Engine: o.Engine, Outages: map[string][]time.Duration{}, Gaps: map[string][]time.Duration{}}}
-	x.logf("seed %d, %d nodes, log store %s, engine %s, in %s", o.Seed, o.Nodes, o.LogStore, cmp.Or(o.Engine, "default"), dir)
-	if err := x.setUp(ctx); err != nil {
-		return x.report, errors.Join(err, x.tearDown(err))
+	report := &Report{
+		Scenario: s.Name, Seed: options.Seed, Nodes: options.Nodes, LogStore: options.LogStore, Engine: options.Engine,
+		Outages: map[string][]time.Duration{}, Gaps: map[string][]time.Duration{},
 	}
-	err = x.testCluster(ctx)
-	if e := x.tearDown(err); err == nil {
-		err = e
+	h := &harness{scenario: s, options: options, dir: dir, report: report}
+	h.logf("seed %d, %d nodes, log store %s, engine %s, in %s", options.Seed, options.Nodes, options.LogStore, cmp.Or(options.Engine, "default"), dir)
+	if err := h.setUp(ctx); err != nil {
+		return h.report, errors.Join(err, h.tearDown(err))
+	}
+	err = h.testCluster(ctx)
+	if tearDownErr := h.tearDown(err); err == nil {
+		err = tearDownErr
 	}
 	if err != nil {
-		err = fmt.Errorf("scenario %s, seed %d, in %s: %w", s.Name, o.Seed, dir, err)
+		err = fmt.Errorf("scenario %s, seed %d, in %s: %w", s.Name, options.Seed, dir, err)
 	}
-	return x.report, err
+	return h.report, err
 }
 
-func (x *run) logf(format string, args ...any) {
-	x.options.Logf("%s: "+format, append([]any{x.scenario.Name}, args...)...)
+// client returns the client through which faults and checks call the farm.
+func (h *harness) client() *tasks.Client { return h.load.clients[0] }
+
+func (h *harness) logf(format string, args ...any) {
+	h.options.Logf("%s: "+format, append([]any{h.scenario.Name}, args...)...)
 }
 
 // violate records a broken promise.
-func (x *run) violate(promise, format string, args ...any) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	v := Violation{Promise: promise, What: fmt.Sprintf(format, args...), At: x.history.now()}
+func (h *harness) violate(promise, format string, args ...any) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	v := Violation{Promise: promise, What: fmt.Sprintf(format, args...), At: h.history.now()}
 	switch promise {
 	case promiseDurable:
-		x.report.Lost++
+		h.report.Lost++
 	case promiseOnce:
-		x.report.Duplicated++
+		h.report.Duplicated++
 	case promiseReads:
-		x.report.Stale++
+		h.report.Stale++
 	}
-	n := 0
-	for _, other := range x.report.Violations {
+	earlier := 0
+	for _, other := range h.report.Violations {
 		if other.Promise == promise {
-			n++
+			earlier++
 		}
 	}
-	if n < maxViolations {
-		x.report.Violations = append(x.report.Violations, v)
+	if earlier < maxViolations {
+		h.report.Violations = append(h.report.Violations, v)
 	}
-	if n < maxTold {
-		x.logf("BROKEN %q: %s", v.Promise, v.What)
+	if earlier < maxLoggedViolations {
+		h.logf("BROKEN %q: %s", v.Promise, v.What)
 	}
 }
 
-func (x *run) recordOutage(d time.Duration) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.report.Outages[x.currentFault] = append(x.report.Outages[x.currentFault], d)
+// recordOutage records how long the farm acknowledged no new call during the present fault.
+func (h *harness) recordOutage(d time.Duration) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.report.Outages[h.currentFault] = append(h.report.Outages[h.currentFault], d)
 }
 
-// checked records what a check has shown.
-func (x *run) checked(format string, args ...any) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
+// recordCheck adds what a check has shown to the report.
+func (h *harness) recordCheck(format string, args ...any) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
 	what := fmt.Sprintf(format, args...)
-	if len(x.report.Violations) > 0 {
+	if len(h.report.Violations) > 0 {
 		what += " (apart from the broken promises)"
 	}
-	x.report.Checks = append(x.report.Checks, what)
-	x.logf("checked: %s", what)
+	h.report.Checks = append(h.report.Checks, what)
+	h.logf("checked: %s", what)
 }
 
-func (x *run) setUp(ctx context.Context) error {
+// setUp starts the cluster, connects the clients, and creates what the traffic needs.
+func (h *harness) setUp(ctx context.Context) error {
 	var err error
-	if x.history, err = newHistory(filepath.Join(x.dir, "history.jsonl")); err != nil {
+	if h.history, err = newHistory(filepath.Join(h.dir, "history.jsonl")); err != nil {
 		return err
 	}
-	o := clusterOptions{workers: x.scenario.workers, machines: x.scenario.machines, files: x.scenario.files, dir: x.dir, binary: x.options.Binary, logStore: x.options.LogStore, nodes: x.options.Nodes, args: x.scenario.args, smallDisk: x.scenario.smallDisk}
-	o.drainTimeout = x.scenario.drainTimeout
-	if x.scenario.fixture != "" {
-		o.fixture = x.scenario.fixture + "-" + x.options.LogStore
+	options := clusterOptions{
+		dir:            h.dir,
+		binary:         h.options.Binary,
+		logStore:       h.options.LogStore,
+		nodes:          h.options.Nodes,
+		handlerWorkers: h.scenario.handlerWorkers,
+		machines:       h.scenario.machines,
+		drainTimeout:   h.scenario.drainTimeout,
+		runsPrograms:   h.scenario.runsPrograms,
+		args:           h.scenario.args,
+		smallDisk:      h.scenario.smallDisk,
 	}
-	if x.scenario.fromRelease {
-		o.oldBinary = x.options.OldBinary
+	if h.scenario.fixture != "" {
+		options.fixture = h.scenario.fixture + "-" + h.options.LogStore
 	}
-	x.cluster, err = startCluster(ctx, o)
+	if h.scenario.fromRelease {
+		options.oldBinary = h.options.OldBinary
+	}
+	h.cluster, err = startCluster(ctx, options)
 	if err != nil {
 		return err
 	}
-	x.load = &load{Traffic: x.scenario.Traffic, history: x.history, violate: x.violate, seed: x.options.Seed, engine: x.options.Engine,
+	h.load = &loadGenerator{Traffic: h.scenario.Traffic, history: h.history, violate: h.violate, seed: h.options.Seed, engine: h.options.Engine,
 		requests: requests{tasks: map[string]tasks.Task{}, firstTimes: map[string]time.Time{}}}
-	for range 4 {
-		cl, err := x.cluster.dial(ctx, patience)
+	for range clientConnections {
+		client, err := h.cluster.dial(ctx, callTimeout)
 		if err != nil {
 			return err
 		}
-		x.load.clients = append(x.load.clients, cl)
+		h.load.clients = append(h.load.clients, client)
 	}
-	if x.scenario.fixture != "" {
-		if err := x.checkFixture(ctx); err != nil {
+	if h.scenario.fixture != "" {
+		if err := h.checkFixture(ctx); err != nil {
 			return err
 		}
 	}
-	if x.scenario.deploys {
-		if err := x.startService(ctx); err != nil {
+	if h.scenario.deploys {
+		if err := h.startService(ctx); err != nil {
 			return err
 		}
 	}
-	return x.load.openQueues(ctx)
+	return h.load.createQueues(ctx)
 }
 
 // testCluster runs the traffic, the faults and the checks.
-func (x *run) testCluster(ctx context.Context) error {
+func (h *harness) testCluster(ctx context.Context) error {
 	begun := time.Now()
-	x.history.restartGap()
-	x.load.start(ctx)
-	if x.scenario.measuresGaps {
-		x.gaps = startGapMeter(ctx, x.load)
+	h.history.restartGap()
+	h.load.start(ctx)
+	if h.scenario.measuresGaps {
+		h.gaps = startGapMeter(ctx, h.load)
 	}
-	err := x.injectFaults(ctx)
-	if x.gaps != nil {
-		x.gaps.stop()
+	err := h.injectFaults(ctx)
+	if h.gaps != nil {
+		h.gaps.stop()
 	}
-	x.load.finish()
-	x.report.Took = time.Since(begun)
+	h.load.finish()
+	h.report.Took = time.Since(begun)
 	if err == nil {
-		err = x.check(ctx)
+		err = h.check(ctx)
 	}
 	return err
 }
 
-// injectFaults injects all faults once and then random ones until RunOptions.Duration is over.
-func (x *run) injectFaults(ctx context.Context) error {
-	r := rand.New(rand.NewPCG(x.options.Seed, 0))
-	first := slices.Clone(x.scenario.Faults)
-	r.Shuffle(len(first), func(a, b int) { first[a], first[b] = first[b], first[a] })
-	if err := x.awaitTraffic(ctx); err != nil {
+// injectFaults injects all faults once, in a random order. Random ones follow until
+// RunOptions.Duration is over, and the faults have had the effects that the scenario needs.
+func (h *harness) injectFaults(ctx context.Context) error {
+	r := rand.New(rand.NewPCG(h.options.Seed, 0))
+	names := slices.Clone(h.scenario.Faults)
+	shuffle(r, names)
+	if err := h.awaitTraffic(ctx); err != nil {
 		return err
 	}
 	begun := time.Now()
-	for i := 0; i < len(first) || time.Since(begun) < x.options.Duration || x.lacksEvidence() && i < maxRounds*len(first); i++ {
-		name := first[i%len(first)]
-		if i >= len(first) {
-			name = first[r.IntN(len(first))]
+	needsMore := func(injected int) bool {
+		if injected < len(names) || time.Since(begun) < h.options.Duration {
+			return true
+		}
+		return h.lacksEvidence() && injected < maxFaultPasses*len(names)
+	}
+	for i := 0; needsMore(i); i++ {
+		name := names[i%len(names)]
+		if i >= len(names) {
+			name = names[r.IntN(len(names))]
 		}
 		// Each fault has its own random generator. Otherwise the number of values that one
 		// fault uses would change all later faults.
-		if err := x.injectFault(ctx, name, rand.New(rand.NewPCG(x.options.Seed, r.Uint64()))); err != nil {
+		if err := h.injectFault(ctx, name, rand.New(rand.NewPCG(h.options.Seed, r.Uint64()))); err != nil {
 			return err
 		}
-		x.lateReports(ctx) // updates x.mostRefused before a later fault restarts the node
+		h.countLateReports(ctx) // updates h.mostRefused before a later fault restarts the node
 	}
-	if last := x.scenario.lastFault; last != "" {
-		return x.injectFault(ctx, last, r)
+	if last := h.scenario.lastFault; last != "" {
+		return h.injectFault(ctx, last, r)
 	}
 	return nil
 }
 
-// maxRounds is how often a run repeats its faults at most, if they have not had the effect that it
-// needs.
-const maxRounds = 3
+// maxFaultPasses is how often a run repeats its faults at most, if they have not had the effect
+// that it needs.
+const maxFaultPasses = 3
 
 // lacksEvidence reports whether the scenario needs an effect that its random faults have not had
 // yet.
-func (x *run) lacksEvidence() bool {
-	return x.scenario.needsRefusals && x.mostRefused == 0 || x.scenario.needsDamage && x.damagesFound.Load() == 0
+func (h *harness) lacksEvidence() bool {
+	lacksRefusals := h.scenario.needsRefusals && h.mostRefused == 0
+	lacksDamage := h.scenario.needsDamage && h.damagesFound.Load() == 0
+	return lacksRefusals || lacksDamage
 }
 
 // awaitTraffic waits until there is traffic, and then records the resource usage before the first
 // fault.
-func (x *run) awaitTraffic(ctx context.Context) error {
-	err := x.waitUntil(ctx, "clients have enough acknowledged calls", func() bool { return x.history.acks.Load() > 200 })
-	x.report.Before, x.ownBefore = x.usage(ctx)
+func (h *harness) awaitTraffic(ctx context.Context) error {
+	err := h.waitUntil(ctx, "clients have enough acknowledged calls", func() bool { return h.history.acks.Load() > warmUpCalls })
+	h.report.Before, h.usageBeforeWithoutPool = h.usage(ctx)
 	return err
 }
 
-func (x *run) injectFault(ctx context.Context, name string, r *rand.Rand) error {
+// injectFault injects one fault into a healthy cluster, waits until the cluster has recovered, and
+// adds the fault to the report.
+func (h *harness) injectFault(ctx context.Context, name string, r *rand.Rand) error {
 	f, ok := faults[name]
 	if !ok {
 		return fmt.Errorf("there is no fault %q", name)
 	}
-	if err := x.cluster.awaitHealthy(ctx); err != nil {
-		return x.reportUnhealthy(ctx, "before "+name, err)
+	if err := h.cluster.awaitHealthy(ctx); err != nil {
+		return h.reportUnhealthy(ctx, "before "+name, err)
 	}
-	x.currentFault = name
-	at := x.history.now()
-	if x.gaps != nil {
-		if err := x.gaps.begin(ctx); err != nil {
+	h.currentFault = name
+	at := h.history.now()
+	if h.gaps != nil {
+		if err := h.gaps.restart(ctx); err != nil {
 			return err
 		}
 	}
-	evidence, err := f.inject(ctx, x, r)
+	evidence, err := f.inject(ctx, h, r)
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	if name == "kill-context" {
-		x.childrenKilled.Add(1)
+		h.childrenKilled.Add(1) // checkTasks accepts one crashed task for each such kill
 	}
-	if err := x.cluster.awaitHealthy(ctx); err != nil {
-		return x.reportUnhealthy(ctx, fmt.Sprintf("after %s (%s)", name, evidence), err)
+	if err := h.cluster.awaitHealthy(ctx); err != nil {
+		return h.reportUnhealthy(ctx, fmt.Sprintf("after %s (%s)", name, evidence), err)
 	}
 	// A healthy cluster does not mean that clients already reach it.
-	if err := x.awaitAcknowledgement(ctx, x.history.nextAck()); err != nil {
+	if err := h.awaitAcknowledgement(ctx, h.history.nextAck()); err != nil {
 		return fmt.Errorf("after %s (%s): %w", name, evidence, err)
 	}
-	if x.gaps != nil {
-		x.report.Gaps[name] = append(x.report.Gaps[name], x.gaps.longest())
+	if h.gaps != nil {
+		h.report.Gaps[name] = append(h.report.Gaps[name], h.gaps.longest())
 	}
-	took := x.history.now() - at
-	x.report.Faults = append(x.report.Faults, InjectedFault{Fault: name, At: at, Took: took, Evidence: evidence})
-	x.logf("%s: %s (healthy after %v; %d calls acknowledged)", name, evidence, took.Round(10*time.Millisecond), x.history.acks.Load())
-	return sleep(ctx, pauseBetween)
+	took := h.history.now() - at
+	h.report.Faults = append(h.report.Faults, InjectedFault{Fault: name, At: at, Took: took, Evidence: evidence})
+	h.logf("%s: %s (healthy after %v; %d calls acknowledged)", name, evidence, took.Round(10*time.Millisecond), h.history.acks.Load())
+	return sleep(ctx, shortPause)
 }
 
-// reportUnhealthy records that the cluster did not become healthy.
-func (x *run) reportUnhealthy(ctx context.Context, when string, err error) error {
+// reportUnhealthy records that the cluster did not become healthy, unless the run was cancelled. It
+// returns err.
+func (h *harness) reportUnhealthy(ctx context.Context, when string, err error) error {
 	if ctx.Err() != nil {
 		return err
 	}
 	promise := promiseLive
-	for _, n := range x.cluster.members() {
+	for _, n := range h.cluster.members() {
 		if n.proc == nil || !n.proc.hasExited() {
 			continue
 		}
 		if code, _ := n.proc.exitStatus(); code == exitDiverged {
-			promise = promiseOne
+			promise = promiseOneState
 		}
 	}
-	x.violate(promise, "%s: %v", when, err)
+	h.violate(promise, "%s: %v", when, err)
 	return err
 }
 
 // tearDown stops all processes. It deletes the run's folder, unless the run has ended with a
 // failure or found a violation, or RunOptions.Keep is set.
-func (x *run) tearDown(failure error) error {
-	for _, cl := range x.load.clientsOrNone() {
-		_ = cl.Close()
+func (h *harness) tearDown(failure error) error {
+	for _, client := range h.load.clientsOrNone() {
+		_ = client.Close()
 	}
 	var err error
-	if x.cluster != nil {
-		err = x.cluster.stop()
-		if err == nil && len(x.report.Checks) > 0 { // the run has come as far as its checks
-			x.checkFolders()
+	if h.cluster != nil {
+		err = h.cluster.stop()
+		if err == nil && len(h.report.Checks) > 0 { // the run has come as far as its checks
+			h.checkFolders()
 		}
-		x.cluster.unmount()
+		h.cluster.unmount()
 	}
-	x.report.sortViolations()
-	if x.history != nil {
-		err = errors.Join(err, x.history.close())
+	h.report.sortViolations()
+	if h.history != nil {
+		err = errors.Join(err, h.history.close())
 	}
-	passed := failure == nil && err == nil && len(x.report.Violations) == 0 && len(x.report.Checks) > 0
-	if passed && !x.options.Keep {
-		return os.RemoveAll(x.dir)
+	passed := failure == nil && err == nil && len(h.report.Violations) == 0 && len(h.report.Checks) > 0
+	if passed && !h.options.Keep {
+		return os.RemoveAll(h.dir)
 	}
-	x.report.Folder = x.dir
-	return errors.Join(err, x.report.save(x.dir))
+	h.report.Folder = h.dir
+	return errors.Join(err, h.report.save(h.dir))
 }
 
-// waitUntil waits until happened returns true. It returns an error after healthLimit.
-func (x *run) waitUntil(ctx context.Context, what string, happened func() bool) error {
-	limited, cancel := context.WithTimeout(ctx, healthLimit)
+// waitUntil waits until happened returns true. It returns an error after healthTimeout.
+func (h *harness) waitUntil(ctx context.Context, what string, happened func() bool) error {
+	limited, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
 	err := poll(limited, func() (bool, error) { return happened(), nil })
 	if err != nil && ctx.Err() == nil {
-		return fmt.Errorf("timed out after %v, waiting until %s", healthLimit, what)
+		return fmt.Errorf("timed out after %v, waiting until %s", healthTimeout, what)
 	}
 	return err
 }
 
 // awaitLeader waits until the cluster has a leader, and returns it.
-func (x *run) awaitLeader(ctx context.Context) (n *node, err error) {
-	err = x.waitUntil(ctx, "a node leads", func() bool {
-		n = x.cluster.leader(ctx)
+func (h *harness) awaitLeader(ctx context.Context) (n *node, err error) {
+	err = h.waitUntil(ctx, "a node leads", func() bool {
+		n = h.cluster.leader(ctx)
 		return n != nil
 	})
 	return n, err
+}
+
+func shuffle[T any](r *rand.Rand, list []T) {
+	r.Shuffle(len(list), func(i, j int) { list[i], list[j] = list[j], list[i] })
 }

@@ -27,7 +27,8 @@ const (
 )
 
 // toolScript writes its input in capitals, and then once more unchanged. It exits with code 0 even
-// after SIGHUP, when its output is incomplete.
+// after SIGHUP, when its output is incomplete. GATE is the placeholder for the path of the gate
+// file.
 const toolScript = `#!/bin/sh
 trap 'echo partial; exit 0' HUP
 out=${1#in/}.out
@@ -46,17 +47,17 @@ type illness struct {
 }
 
 var illnesses = []illness{
-	{"lacks the program", false, func(c *cluster, m *machine) error {
+	{name: "lacks the program", infect: func(c *cluster, m *machine) error {
 		return os.Remove(filepath.Join(c.toolsPath(m.name), toolName))
 	}},
-	{"has a broken copy", false, func(c *cluster, m *machine) error {
+	{name: "has a broken copy", infect: func(c *cluster, m *machine) error {
 		return writeFiles(c.toolsPath(m.name), map[string][]byte{toolName: []byte("#!/bin/sh\nexit 1\n")})
 	}},
-	{"cannot use its folder", false, func(c *cluster, m *machine) error {
+	{name: "cannot use its folder", infect: func(c *cluster, m *machine) error {
 		return errors.Join(c.removeWork(m), os.WriteFile(c.workPath(m.name), nil, 0o600))
 	}},
-	{"loses its folder", true, (*cluster).removeWork},
-	{"is signalled", true, (*cluster).hangUp},
+	{name: "loses its folder", midway: true, infect: (*cluster).removeWork},
+	{name: "is signalled", midway: true, infect: (*cluster).sendSIGHUP},
 }
 
 // toolsPath returns the first folder in the PATH of a machine.
@@ -74,16 +75,16 @@ func (c *cluster) removeWork(m *machine) error {
 	return nil
 }
 
-// hangUp sends SIGHUP to all processes of a machine. A worker notices such a signal through a child
-// that does nothing (sandbox.Witness). Parents get the signal before their children, so that child
-// gets it before the commands.
-func (c *cluster) hangUp(m *machine) error {
+// sendSIGHUP sends SIGHUP to all processes of a machine. A worker notices such a signal through a
+// child that does nothing (sandbox.Witness). Parents get the signal before their children, so that
+// child gets it before the commands.
+func (c *cluster) sendSIGHUP(m *machine) error {
 	all := []int{m.proc.pid()}
 	for i := 0; i < len(all); i++ {
 		all = append(all, childProcesses(all[i])...)
 	}
 	for _, pid := range all {
-		if err := syscall.Kill(pid, syscall.SIGHUP); err != nil && !errors.Is(err, syscall.ESRCH) {
+		if err := signalProcess(pid, syscall.SIGHUP); err != nil {
 			return err
 		}
 	}
@@ -108,20 +109,19 @@ type sickJob struct {
 }
 
 // withSickMachines is the fault that runs a job while half of the machines are sick.
-func withSickMachines(ctx context.Context, x *run, r *rand.Rand) (string, error) {
-	id := fmt.Sprint("sick-", x.lastNumber.Add(1))
-	j := &sickJob{fileJob{x: x, id: id, dir: filepath.Join(x.dir, id)}, x.cluster.runningMachines()}
-	r.Shuffle(len(j.machines), func(a, b int) { j.machines[a], j.machines[b] = j.machines[b], j.machines[a] })
-	// The illnesses from before the job.
-	if err := errors.Join(j.writeFiles(), j.infect(ctx, false)); err != nil {
+func withSickMachines(ctx context.Context, h *harness, r *rand.Rand) (string, error) {
+	id := fmt.Sprint("sick-", h.lastNumber.Add(1))
+	j := &sickJob{fileJob: fileJob{harness: h, id: id, dir: filepath.Join(h.dir, id)}, machines: h.cluster.runningMachines()}
+	shuffle(r, j.machines)
+	if err := errors.Join(j.writeFiles(), j.infect(ctx, false /* midway */)); err != nil {
 		return "", err
 	}
 	j.args = []string{"run", "--id", id, "--retries", fmt.Sprint(sickRetries), "--backoff", "10ms", "--out-dir", "out", "--files", "in/*.in", "--", toolName, "{}"}
 	if err := j.startClient(); err != nil {
 		return "", err
 	}
-	defer func() { _ = j.client.terminate(syscall.SIGKILL, stopLimit) }()
-	if err := j.infect(ctx, true); err != nil { // the illnesses that strike midway
+	defer func() { _ = j.client.terminate(syscall.SIGKILL, stopTimeout) }()
+	if err := j.infect(ctx, true /* midway */); err != nil {
 		return "", err
 	}
 	evidence, err := j.awaitCauses(ctx)
@@ -133,7 +133,7 @@ func withSickMachines(ctx context.Context, x *run, r *rand.Rand) (string, error)
 
 // writeFiles writes the inputs, and gives each machine a sound tool.
 func (j *sickJob) writeFiles() error {
-	c := j.x.cluster
+	c := j.harness.cluster
 	script := strings.ReplaceAll(toolScript, "GATE", filepath.Join(c.gatesPath(), j.id+".0"))
 	for _, m := range j.machines {
 		if err := writeFiles(c.toolsPath(m.name), map[string][]byte{toolName: []byte(script)}); err != nil {
@@ -149,7 +149,7 @@ func (j *sickJob) writeFiles() error {
 
 // infect gives the machines those illnesses that strike midway, or the others.
 func (j *sickJob) infect(ctx context.Context, midway bool) error {
-	c := j.x.cluster
+	c := j.harness.cluster
 	for i, ill := range illnesses {
 		m := j.machines[i]
 		if ill.midway != midway {
@@ -157,8 +157,8 @@ func (j *sickJob) infect(ctx context.Context, midway bool) error {
 		}
 		if midway {
 			// The tool sleeps at its gate.
-			waits := func(*tasks.Job) bool { return len(processesIn(c.workPath(m.name), "sleep")) > 0 }
-			if _, err := j.await(ctx, m.name+" runs the tool", waits); err != nil {
+			isAtGate := func(*tasks.Job) bool { return len(processesIn(c.workPath(m.name), "sleep")) > 0 }
+			if _, err := j.await(ctx, m.name+" runs the tool", isAtGate); err != nil {
 				return err
 			}
 		}
@@ -175,18 +175,20 @@ func (j *sickJob) awaitCauses(ctx context.Context) (string, error) {
 	var evidence []string
 	for i, ill := range illnesses {
 		var causes []string
-		name, at := j.machines[i].name, -1
+		var at int // index of the cause that names the machine
+		name := j.machines[i].name
 		// Compare whole words, because "machine-1" is a part of "machine-10".
-		names := func(cause string) bool {
-			return slices.Contains(strings.FieldsFunc(cause, func(r rune) bool { return strings.ContainsRune(" ;:", r) }), name)
+		namesMachine := func(cause string) bool {
+			words := strings.FieldsFunc(cause, func(r rune) bool { return strings.ContainsRune(" ;:", r) })
+			return slices.Contains(words, name)
 		}
 		_, err := j.await(ctx, "a cause names "+name+", which "+ill.name, func(*tasks.Job) bool {
-			list, _ := j.x.load.clients[0].List(ctx, tasks.Filter{Job: j.id, Limit: sickInputs}) // the next poll tries again
+			list, _ := j.harness.client().List(ctx, tasks.Filter{Job: j.id, Limit: sickInputs}) // the next poll tries again
 			causes = nil
 			for _, task := range list {
 				causes = append(causes, task.Causes...)
 			}
-			at = slices.IndexFunc(causes, names)
+			at = slices.IndexFunc(causes, namesMachine)
 			return at >= 0
 		})
 		if err != nil {
@@ -202,7 +204,7 @@ func (j *sickJob) checkOutputs(ctx context.Context) error {
 	if err := j.awaitResults(ctx, sickInputs); err != nil {
 		return err
 	}
-	if err := j.x.waitUntil(ctx, "the client ends", j.client.hasExited); err != nil {
+	if err := j.harness.waitUntil(ctx, "the client ends", j.client.hasExited); err != nil {
 		return err
 	}
 	if code, _ := j.client.exitStatus(); code != 0 {
@@ -216,21 +218,21 @@ func (j *sickJob) checkOutputs(ctx context.Context) error {
 	}
 	for name, content := range want {
 		if got, err := os.ReadFile(filepath.Join(j.dir, name)); err != nil || !bytes.Equal(got, content) {
-			j.x.violate(promiseSick, "job %s: %s has %d bytes, %.60q, instead of %d bytes (%v)", j.id, name, len(got), got, len(content), err)
+			j.harness.violate(promiseSick, "job %s: %s has %d bytes, %.60q, instead of %d bytes (%v)", j.id, name, len(got), got, len(content), err)
 		}
 	}
 	if entries, err := os.ReadDir(filepath.Join(j.dir, "out")); len(entries) != sickInputs {
-		j.x.violate(promiseSick, "job %s has %d outputs for %d inputs (%v)", j.id, len(entries), sickInputs, err)
+		j.harness.violate(promiseSick, "job %s has %d outputs for %d inputs (%v)", j.id, len(entries), sickInputs, err)
 	}
-	j.x.checked("job %s: all %d results and files are those of a healthy farm", j.id, sickInputs)
+	j.harness.recordCheck("job %s: all %d results and files are those of a healthy farm", j.id, sickInputs)
 	return nil
 }
 
 // repairFolders gives each machine a work folder again, for the next fault.
 func (j *sickJob) repairFolders() error {
 	for _, m := range j.machines {
-		path := j.x.cluster.workPath(m.name)
-		_ = syscall.Unlink(path) // it removes only a file
+		path := j.harness.cluster.workPath(m.name)
+		_ = syscall.Unlink(path) // an illness may have put a file in place of the folder
 		if err := os.MkdirAll(path, 0o700); err != nil {
 			return err
 		}

@@ -27,175 +27,176 @@ type gapMeter struct {
 	cancel context.CancelFunc
 	done   sync.WaitGroup
 
-	mu   sync.Mutex
-	last [gapNamespaces]time.Time     // end of the last cell
-	gap  [gapNamespaces]time.Duration // longest time since begin
+	mu         sync.Mutex
+	lastEnd    [gapNamespaces]time.Time     // end of the last cell
+	longestGap [gapNamespaces]time.Duration // since the last restart
 }
 
-func startGapMeter(ctx context.Context, l *load) *gapMeter {
-	s := &gapMeter{}
-	ctx, s.cancel = context.WithCancel(ctx)
+func startGapMeter(ctx context.Context, l *loadGenerator) *gapMeter {
+	m := &gapMeter{}
+	ctx, m.cancel = context.WithCancel(ctx)
 	for i := range gapNamespaces {
 		t := l.withEngine(tasks.Task{Namespace: fmt.Sprint("steady-", i), Source: "1"})
-		c := l.clients[i%len(l.clients)]
-		s.done.Go(func() {
+		client := l.clients[i%len(l.clients)]
+		m.done.Go(func() {
 			for ctx.Err() == nil {
-				if _, err := c.Run(ctx, t); err == nil {
-					s.ended(i)
+				if _, err := client.Run(ctx, t); err == nil {
+					m.recordCellEnd(i)
 				}
 			}
 		})
 	}
-	return s
+	return m
 }
 
-func (s *gapMeter) ended(i int) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (m *gapMeter) recordCellEnd(i int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	now := time.Now()
-	s.gap[i] = max(s.gap[i], now.Sub(s.last[i]))
-	s.last[i] = now
+	m.longestGap[i] = max(m.longestGap[i], now.Sub(m.lastEnd[i]))
+	m.lastEnd[i] = now
 }
 
-// begin waits until a cell has ended in each namespace, and then restarts the measurement.
-func (s *gapMeter) begin(ctx context.Context) error {
+// restart waits until a cell has ended in each namespace, and then restarts the measurement.
+func (m *gapMeter) restart(ctx context.Context) error {
 	begun := time.Now()
 	err := poll(ctx, func() (bool, error) {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		for _, t := range s.last {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		for _, t := range m.lastEnd {
 			if t.Before(begun) {
 				return false, nil
 			}
 		}
 		return true, nil
 	})
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.gap = [gapNamespaces]time.Duration{}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.longestGap = [gapNamespaces]time.Duration{}
 	return err
 }
 
-// longest returns the longest time since begin in which no cell of a namespace ended.
-func (s *gapMeter) longest() (most time.Duration) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for i := range s.gap {
-		most = max(most, s.gap[i], time.Since(s.last[i]))
+// longest returns the longest time since the last restart in which no cell of a namespace ended.
+func (m *gapMeter) longest() (most time.Duration) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for i := range m.longestGap {
+		most = max(most, m.longestGap[i], time.Since(m.lastEnd[i]))
 	}
 	return most
 }
 
-func (s *gapMeter) stop() {
-	s.cancel()
-	s.done.Wait()
+func (m *gapMeter) stop() {
+	m.cancel()
+	m.done.Wait()
 }
 
 const (
-	silence     = 6 * time.Second // longer than the lease of workers and an election together
-	silenceCell = 9 * time.Second // duration of the cells that run during the silence
+	silenceDuration     = 6 * time.Second // longer than the lease of workers and an election together
+	silenceCellDuration = 9 * time.Second // duration of the cells that run during the silence
 )
 
-// checkSilence starts cells on the node n and on others, and calls the function silence, which
-// makes n silent for a while. Only the cells of n may run again and have the lost worker as a
-// cause.
-func (x *run) checkSilence(ctx context.Context, n *node, silence func() (string, error)) (string, error) {
+// checkSilence starts cells on the node n and on others, and calls makeSilent, which makes n silent
+// for a while. Only the cells of n may run again and have the lost worker as a cause.
+func (h *harness) checkSilence(ctx context.Context, n *node, makeSilent func() (string, error)) (string, error) {
 	var cells []*tasks.Submitted
-	on := map[string]string{} // node ID by task ID
-	nodes := map[string]bool{}
-	var err error
-	for err == nil && (!nodes[n.id] || len(nodes) < 2) { // until cells run on n and on another node
-		var h *tasks.Submitted
-		h, err = x.load.clients[0].Submit(ctx, x.load.withEngine(tasks.Task{Source: fmt.Sprintf("import \"time\"\ntime.Sleep(%d)", silenceCell), Retries: payRetries}))
+	nodeOfTask := map[string]string{}
+	busyNodes := map[string]bool{}               // the IDs of the nodes that run a cell
+	for !busyNodes[n.id] || len(busyNodes) < 2 { // until cells run on n and on another node
+		source := fmt.Sprintf("import \"time\"\ntime.Sleep(%d)", silenceCellDuration)
+		task, err := h.client().Submit(ctx, h.load.withEngine(tasks.Task{Source: source, Retries: ampleRetries}))
 		if err != nil {
-			break
+			return "", err
 		}
-		cells = append(cells, h)
-		err = x.waitUntil(ctx, "a cell runs", func() bool {
-			i, err := h.Get(ctx)
-			if err != nil || i.State != tasks.Running {
+		cells = append(cells, task)
+		err = h.waitUntil(ctx, "a cell runs", func() bool {
+			info, err := task.Get(ctx)
+			if err != nil || info.State != tasks.Running {
 				return false
 			}
-			on[h.ID], nodes[i.Worker] = i.Worker, true
+			nodeOfTask[task.ID] = info.Worker
+			busyNodes[info.Worker] = true
 			return true
 		})
-	}
-	if err == nil {
-		err = sleep(ctx, longTask) // so that all attempts have started
-	}
-	if err != nil {
-		return "", err
-	}
-	evidence, err := silence()
-	if err != nil {
-		return "", err
-	}
-	again := 0
-	for _, h := range cells {
-		i, err := h.Wait(ctx)
 		if err != nil {
-			return "", fmt.Errorf("task %s: %w", h.ID, err)
+			return "", err
+		}
+	}
+	if err := sleep(ctx, longTaskDuration); err != nil { // so that all attempts have started
+		return "", err
+	}
+	evidence, err := makeSilent()
+	if err != nil {
+		return "", err
+	}
+	reruns := 0
+	for _, task := range cells {
+		info, err := task.Wait(ctx)
+		if err != nil {
+			return "", fmt.Errorf("task %s: %w", task.ID, err)
 		}
 		// A cell of another node may have the loss of n as a cause too: a healthy worker can return
 		// the cell before it starts, and n can then receive it.
 		otherCause := func(cause string) bool { return !strings.Contains(cause, "worker "+n.id+" was lost") }
 		switch {
-		case on[h.ID] == n.id && i.Attempt > 1:
-			again++
-		case on[h.ID] != n.id && slices.ContainsFunc(i.Causes, otherCause):
-			x.violate(promiseBlame, "only %s was silent, but task %s on %s has attempt %d and causes %q", n.id, h.ID, on[h.ID], i.Attempt, i.Causes)
+		case nodeOfTask[task.ID] == n.id && info.Attempt > 1:
+			reruns++
+		case nodeOfTask[task.ID] != n.id && slices.ContainsFunc(info.Causes, otherCause):
+			h.violate(promiseBlame, "only %s was silent, but task %s on %s has attempt %d and causes %q", n.id, task.ID, nodeOfTask[task.ID], info.Attempt, info.Causes)
 		}
 	}
-	if again == 0 {
+	if reruns == 0 {
 		return "", fmt.Errorf("no cell of %s ran again", n.id)
 	}
-	return fmt.Sprintf("%s; %d of its cells ran again", evidence, again), nil
+	return fmt.Sprintf("%s; %d of its cells ran again", evidence, reruns), nil
 }
 
-func (x *run) freeze(ctx context.Context, n *node) (string, error) {
-	return x.checkSilence(ctx, n, func() (string, error) {
-		return x.pause(ctx, n, silence, func() error { return x.awaitAcknowledgement(ctx, x.history.nextAck()) })
+// freeze makes a node silent by stopping its process.
+func (h *harness) freeze(ctx context.Context, n *node) (string, error) {
+	return h.checkSilence(ctx, n, func() (string, error) {
+		return h.pause(ctx, n, silenceDuration, func() error { return h.awaitAcknowledgement(ctx, h.history.nextAck()) })
 	})
 }
 
-func (x *run) silence(ctx context.Context, n *node) (string, error) {
-	return x.checkSilence(ctx, n, func() (string, error) {
-		from, to := x.linksOf(n)
-		acked := x.history.nextAck()
-		x.cluster.net.set(rule{cut: true}, append(append(from, to...), link{client, n.id}, link{n.id, client})...)
-		defer x.cluster.net.heal()
-		return fmt.Sprintf("%s was disconnected for %v", n.id, silence), errors.Join(x.awaitAcknowledgement(ctx, acked), sleep(ctx, silence))
+// silence makes a node silent by holding back all its data, also that of clients.
+func (h *harness) silence(ctx context.Context, n *node) (string, error) {
+	return h.checkSilence(ctx, n, func() (string, error) {
+		from, to := h.linksOf(n)
+		acked := h.history.nextAck()
+		h.cluster.net.setRule(linkRule{cut: true}, append(append(from, to...), link{clientEndpoint, n.id}, link{n.id, clientEndpoint})...)
+		defer h.cluster.net.heal()
+		return fmt.Sprintf("%s was disconnected for %v", n.id, silenceDuration), errors.Join(h.awaitAcknowledgement(ctx, acked), sleep(ctx, silenceDuration))
 	})
 }
 
-func freezeLeader(ctx context.Context, x *run, _ *rand.Rand) (string, error) {
-	n, err := x.awaitLeader(ctx)
+func freezeLeader(ctx context.Context, h *harness, _ *rand.Rand) (string, error) {
+	n, err := h.awaitLeader(ctx)
 	if err != nil {
 		return "", err
 	}
-	return x.freeze(ctx, n)
+	return h.freeze(ctx, n)
 }
 
-func freezeNode(ctx context.Context, x *run, r *rand.Rand) (string, error) {
-	n, err := x.cluster.follower(ctx, r.IntN)
+func freezeNode(ctx context.Context, h *harness, r *rand.Rand) (string, error) {
+	n, err := h.cluster.follower(ctx, r.IntN)
 	if err != nil {
 		return "", err
 	}
-	return x.freeze(ctx, n)
+	return h.freeze(ctx, n)
 }
 
-func silenceLeader(ctx context.Context, x *run, _ *rand.Rand) (string, error) {
-	n, err := x.awaitLeader(ctx)
+func silenceLeader(ctx context.Context, h *harness, _ *rand.Rand) (string, error) {
+	n, err := h.awaitLeader(ctx)
 	if err != nil {
 		return "", err
 	}
-	return x.silence(ctx, n)
+	return h.silence(ctx, n)
 }
 
-func silenceNode(ctx context.Context, x *run, r *rand.Rand) (string, error) {
-	n, err := x.cluster.follower(ctx, r.IntN)
+func silenceNode(ctx context.Context, h *harness, r *rand.Rand) (string, error) {
+	n, err := h.cluster.follower(ctx, r.IntN)
 	if err != nil {
 		return "", err
 	}
-	return x.silence(ctx, n)
+	return h.silence(ctx, n)
 }

@@ -13,6 +13,9 @@ import (
 	"syscall"
 )
 
+// This file finds the inode of a TCP socket. With it, a proxy finds the process that has opened a
+// connection (network.openedBy).
+
 // socketInode returns the inode of the socket that is bound to local and connected to remote, or
 // "".
 func socketInode(local, remote *net.TCPAddr) string {
@@ -86,9 +89,9 @@ func queryInode(local, remote *net.TCPAddr) (string, error) {
 	return strconv.FormatUint(uint64(answer.Inode), 10), nil
 }
 
-// searchInode reads the table of all sockets, which takes many milliseconds. On a busy machine,
-// nodes can give up their connections meanwhile, and open new ones faster than the proxies identify
-// them.
+// searchInode finds the inode in the table of all sockets. It is only the fallback, because reading
+// that table takes many milliseconds. On a busy machine, nodes can give up their connections
+// meanwhile, and open new ones faster than the proxies identify them.
 func searchInode(local, remote *net.TCPAddr) string {
 	b, err := os.ReadFile("/proc/net/tcp")
 	if err != nil {
@@ -102,8 +105,9 @@ func searchInode(local, remote *net.TCPAddr) string {
 		if !strings.Contains(line, want) {
 			continue
 		}
-		if f := strings.Fields(line); len(f) > 9 {
-			return f[9] // the column "inode"
+		const inodeColumn = 9
+		if columns := strings.Fields(line); len(columns) > inodeColumn {
+			return columns[inodeColumn]
 		}
 	}
 	return ""

@@ -15,8 +15,8 @@ import (
 
 // In the scenario "stragglers", farm gives slow tasks a second attempt, and each result and its
 // file must come from the same attempt. The job runs a tool that each machine has in a folder of
-// its own. The tool writes half of its file, and waits at a gate until the slow and the hung
-// machine have inputs. The rest differs between the machines.
+// its own. The tool writes half of its file, and waits at a gate until each bad machine has an
+// input. After the gate, the tool hangs, is slow or fails on these machines.
 
 const (
 	stragglerInputs   = 30
@@ -24,6 +24,8 @@ const (
 )
 
 // stragglerScript ends its file with a line that differs for each attempt, and prints that line.
+// The placeholder GATE becomes the path of the gate file, and MIDWAY one of stragglerCommands, or
+// nothing.
 const stragglerScript = `#!/bin/sh
 n=$(head -n 1 $1)
 cat $1 >$n.out
@@ -34,10 +36,11 @@ read id </proc/sys/kernel/random/uuid || id=$FARM_WORKER.$FARM_ATTEMPT
 echo $n $id | tee -a $n.out
 `
 
-// midways has the commands that the tool runs after the gate on the first three machines: one
-// hangs, one is slow and one fails. The other machines are healthy.
-var midways = []string{"sleep 3600", "sleep 4", "exit 1"}
+// stragglerCommands has the commands that the tool runs after the gate on the first three machines:
+// one hangs, one is slow and one fails. The other machines are healthy.
+var stragglerCommands = []string{"sleep 3600", "sleep 4", "exit 1"}
 
+// stragglerFold declares the same fold as programSource.
 const stragglerFold = `import "fmt"
 
 var results, sum int
@@ -50,19 +53,20 @@ func Add(line string) string {
 }
 `
 
+// stragglerInput returns the file of an input, whose first line is its number.
 func stragglerInput(n int) []byte { return append(fmt.Appendln(nil, n), sickInput(n)...) }
 
-var stragglerWork = fileWork{kind: "stragglers", printed: programWork.printed, body: func(n int) []byte {
+var stragglerJobSpec = fileJobSpec{kind: "stragglers", printed: programJobSpec.printed, body: func(n int) []byte {
 	return append(stragglerInput(n), bytes.ToUpper(stragglerInput(n))...)
 }}
 
 // withStragglers is the fault that runs a job while one machine hangs, one is slow and one fails.
 // The leader dies when the first second attempt has started.
-func withStragglers(ctx context.Context, x *run, r *rand.Rand) (string, error) {
-	id := fmt.Sprint("stragglers-", x.lastNumber.Add(1))
-	j := &fileJob{fileWork: &stragglerWork, x: x, id: id, dir: filepath.Join(x.dir, id), inputs: stragglerInputs}
-	machines := x.cluster.runningMachines()
-	r.Shuffle(len(machines), func(a, b int) { machines[a], machines[b] = machines[b], machines[a] })
+func withStragglers(ctx context.Context, h *harness, r *rand.Rand) (string, error) {
+	id := fmt.Sprint("stragglers-", h.lastNumber.Add(1))
+	j := &fileJob{fileJobSpec: &stragglerJobSpec, harness: h, id: id, dir: filepath.Join(h.dir, id), inputs: stragglerInputs}
+	machines := h.cluster.runningMachines()
+	shuffle(r, machines)
 	if err := j.writeStragglerFiles(machines); err != nil {
 		return "", err
 	}
@@ -71,11 +75,11 @@ func withStragglers(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 	if err := j.startClient(); err != nil {
 		return "", err
 	}
-	defer func() { _ = j.client.terminate(syscall.SIGKILL, stopLimit) }()
-	for _, m := range machines[:len(midways)] {
+	defer func() { _ = j.client.terminate(syscall.SIGKILL, stopTimeout) }()
+	for _, m := range machines[:len(stragglerCommands)] {
 		// The tool sleeps at its gate.
-		waits := func(*tasks.Job) bool { return len(processesIn(x.cluster.workPath(m.name), "sleep")) > 0 }
-		if _, err := j.await(ctx, m.name+" runs the tool", waits); err != nil {
+		isAtGate := func(*tasks.Job) bool { return len(processesIn(h.cluster.workPath(m.name), "sleep")) > 0 }
+		if _, err := j.await(ctx, m.name+" runs the tool", isAtGate); err != nil {
 			return "", err
 		}
 	}
@@ -86,25 +90,25 @@ func withStragglers(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 	if _, err := j.await(ctx, "a straggler gets a second attempt", speculates); err != nil {
 		return "", err
 	}
-	if _, err := killLeader(ctx, x, r); err != nil {
+	if _, err := killLeader(ctx, h, r); err != nil {
 		return "", err
 	}
 	job, err := j.checkResults(ctx)
 	if err != nil {
 		return "", err
 	}
-	x.checked("job %s: each result and each file arrived once and whole, and no slower attempt is left", id)
+	h.recordCheck("job %s: each result and each file arrived once and whole, and no slower attempt is left", id)
 	return fmt.Sprintf("%s hung, %s was slow, %s failed; %d second attempts, of which %d won", machines[0].name, machines[1].name, machines[2].name,
 		job.SecondAttempts, job.SecondAttemptsWon), nil
 }
 
 // writeStragglerFiles writes the inputs and the fold, and gives each machine its tool.
 func (j *fileJob) writeStragglerFiles(machines []*machine) (err error) {
-	c := j.x.cluster
+	c := j.harness.cluster
 	for i, m := range machines {
 		midway := ""
-		if i < len(midways) {
-			midway = midways[i]
+		if i < len(stragglerCommands) {
+			midway = stragglerCommands[i]
 		}
 		script := strings.NewReplacer("GATE", filepath.Join(c.gatesPath(), j.id+".0"), "MIDWAY", midway).Replace(stragglerScript)
 		err = errors.Join(err, writeFiles(c.toolsPath(m.name), map[string][]byte{toolName: []byte(script)}))

@@ -14,7 +14,8 @@ import (
 )
 
 // A ledger is a group of accounts, each of which is a namespace. A transfer changes two of them and
-// only reads a third one. Every call returns the accounts as it has found them.
+// only reads a third one. Every call returns the accounts as it has found them. This file makes
+// such calls, and ledgercheck.go checks them.
 
 // The kinds of calls on a ledger.
 const (
@@ -37,8 +38,8 @@ const (
 	slowTransfer    = 20 * time.Millisecond // time between reads and writes, for conflicts and faults
 )
 
-// banking is a mix of the calls on ledgers. Each opSend includes an opReceive and an opReply.
-var banking = map[string]int{opTransfer: 10, opAbort: 2, opUpdate: 5, opHandlerTx: 5, opSend: 4, opAudit: 4, opPull: 10}
+// ledgerMix is a mix of the calls on ledgers. Each opSend includes an opReceive and an opReply.
+var ledgerMix = map[string]int{opTransfer: 10, opAbort: 2, opUpdate: 5, opHandlerTx: 5, opSend: 4, opAudit: 4, opPull: 10}
 
 // Account is the state of an account. Changes counts its transfers, so no two of its states are
 // equal.
@@ -74,6 +75,8 @@ a1.Account.Changes++
 `
 )
 
+// ledgerSources has the middle of the cell for each kind of call. ledgerTask adds the imports and
+// the result.
 var ledgerSources = map[string]string{
 	opTransfer: transferSource,
 	opAbort:    transferSource + "panic(\"no\")\n",
@@ -98,123 +101,126 @@ func accountNames(ledger string, accounts []int) (names []string) {
 }
 
 // ledgerCall makes a call on a ledger. ctx can have a very short timeout, so the steps that must
-// not be given up use the context "patient". The cells use the default engine, because yaegi cannot
-// import namespaces.
-func (l *load) ledgerCall(patient, ctx context.Context, c *tasks.Client, o *Op, r *rand.Rand) {
+// not be given up use prepareCtx. The cells use the default engine, because yaegi cannot import
+// namespaces.
+func (l *loadGenerator) ledgerCall(prepareCtx, ctx context.Context, client *tasks.Client, op *Op, r *rand.Rand) {
 	var err error
-	o.Namespace, err = l.present(fmt.Sprint("ledger-", r.IntN(ledgers)), func(name string) error {
-		_, err := c.View(accountNames(name, allAccounts())...).Exec(patient, fmt.Sprintf(accountSource, firstBalance))
+	op.Namespace, err = l.currentGeneration(fmt.Sprint("ledger-", r.IntN(ledgers)), func(name string) error {
+		_, err := client.View(accountNames(name, allAccounts())...).Exec(prepareCtx, fmt.Sprintf(accountSource, firstBalance))
 		return err
 	})
-	if err == nil && o.Kind == opSend {
-		o.To, err = l.present(fmt.Sprint("mailbox-", o.Client), func(name string) error {
-			_, err := c.Namespace(name).Exec(patient, mailboxSource)
+	if err == nil && op.Kind == opSend {
+		op.To, err = l.currentGeneration(fmt.Sprint("mailbox-", op.Client), func(name string) error {
+			_, err := client.Namespace(name).Exec(prepareCtx, mailboxSource)
 			return err
 		})
 	}
 	if err != nil {
-		if !errors.Is(patient.Err(), context.Canceled) {
+		if !errors.Is(prepareCtx.Err(), context.Canceled) {
 			l.violate(promiseLive, "cannot create a namespace: %v", err)
 		}
 		return
 	}
-	o.Accounts = r.Perm(ledgerAccounts)
-	if o.Kind != opAudit && o.Kind != opPull {
-		o.Accounts = o.Accounts[:3] // the payer, the receiver, and one that is only read
+	op.Accounts = r.Perm(ledgerAccounts)
+	if op.Kind != opAudit && op.Kind != opPull {
+		op.Accounts = op.Accounts[:3] // the payer, the receiver, and one that is only read
 	}
-	switch o.Kind {
+	switch op.Kind {
 	case opPull:
-		l.pullLedger(ctx, c, o)
+		l.pullLedger(ctx, client, op)
 	case opUpdate:
-		l.updateLedger(ctx, c, o)
+		l.updateLedger(ctx, client, op)
 	case opSend:
-		l.converse(patient, c, o) // the waiting tasks would never end if the sender gave up
+		l.sendToWaiters(prepareCtx, client, op) // the waiting tasks would never end if the sender gave up
 	default:
-		o.Task = tasks.NewID()
-		l.runOnLedger(ctx, c, l.history.call(o))
+		op.Task = tasks.NewID()
+		l.runOnLedger(ctx, client, l.history.recordCall(op))
 	}
 }
 
 // ledgerTask returns the task of a call.
-func ledgerTask(o *Op) tasks.Task {
-	names := accountNames(o.Namespace, o.Accounts)
-	if o.Kind == opHandlerTx {
-		input, _ := json.Marshal(transferOrder{names, o.Arg, slowTransfer}) // cannot fail
-		return tasks.Task{ID: o.Task, Handler: transferHandler, Input: input}
+func ledgerTask(op *Op) tasks.Task {
+	names := accountNames(op.Namespace, op.Accounts)
+	if op.Kind == opHandlerTx {
+		input, _ := json.Marshal(transferOrder{Accounts: names, Amount: op.Arg, Pause: slowTransfer}) // cannot fail
+		return tasks.Task{ID: op.Task, Handler: transferHandler, Input: input}
 	}
 	imports, seen := []string{`"farm"`, `"strconv"`, `"time"`}, ""
 	for i, name := range names {
 		imports = append(imports, fmt.Sprintf("a%d %q", i, "ns/"+name))
 		seen += fmt.Sprintf("a%d.Account, ", i)
 	}
-	if o.Sender != "" {
-		imports = append(imports, fmt.Sprintf("mailbox %q", "ns/"+o.To))
+	if op.Sender != "" {
+		imports = append(imports, fmt.Sprintf("mailbox %q", "ns/"+op.To))
 	}
-	args := map[string]string{"amount": fmt.Sprint(o.Arg), "mailbox": o.To, "sender": o.Sender}
-	if o.Arg%3 == 0 { // a third of the transfers are slow
+	args := map[string]string{"amount": fmt.Sprint(op.Arg), "mailbox": op.To, "sender": op.Sender}
+	if op.Arg%3 == 0 { // a third of the transfers are slow
 		args["pause"] = slowTransfer.String()
 	}
-	return tasks.Task{ID: o.Task, Args: args,
-		Source: fmt.Sprintf("import (%s)\nseen := []any{%s}\n%sseen", strings.Join(imports, "; "), seen, ledgerSources[o.Kind])}
+	return tasks.Task{ID: op.Task, Args: args,
+		Source: fmt.Sprintf("import (%s)\nseen := []any{%s}\n%sseen", strings.Join(imports, "; "), seen, ledgerSources[op.Kind])}
 }
 
 // runOnLedger runs the task of a call that is in the history.
-func (l *load) runOnLedger(ctx context.Context, c *tasks.Client, o *Op) {
-	i, err := c.Run(ctx, ledgerTask(o))
-	l.answer(o, err, i)
+func (l *loadGenerator) runOnLedger(ctx context.Context, client *tasks.Client, op *Op) {
+	info, err := client.Run(ctx, ledgerTask(op))
+	l.recordAnswer(op, err, info)
 }
 
-// converse submits two tasks that wait for messages, and then runs the sender.
-func (l *load) converse(ctx context.Context, c *tasks.Client, send *Op) {
+// sendToWaiters submits two tasks that wait for messages, and then runs the sender.
+func (l *loadGenerator) sendToWaiters(ctx context.Context, client *tasks.Client, send *Op) {
 	send.Task = tasks.NewID()
 	receive, reply := *send, *send
-	receive.Kind, receive.Accounts, reply.Kind = opReceive, nil, opReply
+	receive.Kind, receive.Accounts = opReceive, nil
+	reply.Kind = opReply
 	var waiting sync.WaitGroup
-	for _, o := range []*Op{&receive, &reply} {
-		o.Task, o.Sender = tasks.NewID(), send.Task
-		if _, err := c.Submit(ctx, ledgerTask(l.history.call(o))); err != nil {
-			l.answer(o, err, nil)
+	for _, op := range []*Op{&receive, &reply} {
+		op.Task, op.Sender = tasks.NewID(), send.Task
+		if _, err := client.Submit(ctx, ledgerTask(l.history.recordCall(op))); err != nil {
+			l.recordAnswer(op, err, nil)
 			continue
 		}
 		waiting.Go(func() {
-			i, err := c.Wait(ctx, o.Task)
-			l.answer(o, err, i)
+			info, err := client.Wait(ctx, op.Task)
+			l.recordAnswer(op, err, info)
 		})
 	}
-	l.runOnLedger(ctx, c, l.history.call(send))
+	l.runOnLedger(ctx, client, l.history.recordCall(send))
 	waiting.Wait()
 	// This check cannot wait for the end of the run, because the next message to the mailbox would
 	// wake the task.
-	if send.Outcome == answered && receive.Outcome == unknown && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+	if send.Outcome == outcomeAnswered && receive.Outcome == outcomeUnknown && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		l.violate(promiseWaits, "task %s still waits for the messages of task %s", receive.Task, send.Task)
 	}
 }
 
-func (l *load) pullLedger(ctx context.Context, c *tasks.Client, o *Op) {
-	l.history.call(o)
+func (l *loadGenerator) pullLedger(ctx context.Context, client *tasks.Client, op *Op) {
+	l.history.recordCall(op)
 	var err error
-	o.Seen, err = tasks.DeclareVar[Account]("Account").Pull(ctx, c.View(accountNames(o.Namespace, o.Accounts)...))
-	l.answer(o, err, nil)
+	op.Seen, err = tasks.DeclareVar[Account]("Account").Pull(ctx, client.View(accountNames(op.Namespace, op.Accounts)...))
+	l.recordAnswer(op, err, nil)
 }
 
 // receiptOf returns the variable that an opUpdate sets together with the accounts. The call has no
-// task ID, so only its receipt settles it if the answer is lost.
-func receiptOf(o *Op) (namespace, key string) {
-	return fmt.Sprintf("%s-receipts-%d", o.Namespace, o.Client), fmt.Sprint("call", o.N)
+// task ID, so if the answer is lost, only this receipt shows whether the call has taken effect.
+func receiptOf(op *Op) (namespace, key string) {
+	return fmt.Sprintf("%s-receipts-%d", op.Namespace, op.Client), fmt.Sprint("call", op.N)
 }
 
-func (l *load) updateLedger(ctx context.Context, c *tasks.Client, o *Op) {
-	receipts, key := receiptOf(l.history.call(o))
-	order := transferOrder{Accounts: accountNames(o.Namespace, o.Accounts), Amount: o.Arg}
-	l.answer(o, c.Update(ctx, func(tx *tasks.Tx) (err error) {
-		if o.Seen, err = order.execute(ctx, tx); err != nil {
+func (l *loadGenerator) updateLedger(ctx context.Context, client *tasks.Client, op *Op) {
+	receipts, key := receiptOf(l.history.recordCall(op))
+	order := transferOrder{Accounts: accountNames(op.Namespace, op.Accounts), Amount: op.Arg}
+	err := client.Update(ctx, func(tx *tasks.Tx) (err error) {
+		if op.Seen, err = order.execute(ctx, tx); err != nil {
 			return err
 		}
 		return tx.Namespace(receipts).Set(key, true)
-	}), nil)
+	})
+	l.recordAnswer(op, err, nil)
 }
 
-// transferOrder is a transfer for compiled code.
+// transferOrder describes a transfer for opUpdate and opHandlerTx, which run no cell. Money moves
+// from the first account to the second.
 type transferOrder struct {
 	Accounts []string
 	Amount   int

@@ -20,23 +20,23 @@ const (
 	childGoroutines = 4
 )
 
-// usage returns the present resource usage, with the maximum over all nodes. own leaves out the
-// files and goroutines that the nodes need for their pools of child processes.
-func (x *run) usage(ctx context.Context) (all, own Usage) {
-	live := x.cluster.running()
+// usage returns the present resource usage, with the maximum over all nodes. unpooled leaves out
+// the files and goroutines that the nodes need for their pools of child processes.
+func (h *harness) usage(ctx context.Context) (all, unpooled Usage) {
+	live := h.cluster.running()
 	for _, n := range live {
 		u := Usage{Nodes: len(live), Files: openFiles(n.proc.pid()), Disk: diskUsed(n.dir)}
 		if s, err := readProcessStat(n.proc.pid()); err == nil {
 			u.Memory = s.rss
 		}
 		children := len(childProcesses(n.proc.pid()))
-		if i, err := x.cluster.info(ctx, n); err == nil {
-			u.Goroutines = int(i.Goroutines)
+		if info, err := h.cluster.info(ctx, n); err == nil {
+			u.Goroutines = int(info.Goroutines)
 		}
 		all = all.atLeast(u)
-		own = own.atLeast(u.withoutPool(children))
+		unpooled = unpooled.atLeast(u.withoutPool(children))
 	}
-	return all, own
+	return all, unpooled
 }
 
 // atLeast returns the maximum of u and other in each field.
@@ -60,32 +60,36 @@ func (u Usage) withoutPool(children int) Usage {
 	return u
 }
 
-// onPlateau reports whether u is at most about one and a half times the usage before the
+// isNearBaseline reports whether u is at most about one and a half times the usage before the
 // first fault. The limit for files and goroutines grows with the number of nodes, because
 // each node has connections to all others. Segment files of the log do not count: maxDisk
 // limits them.
-func (u Usage) onPlateau(before Usage) bool {
-	most := func(n int) int { return max(n, n*u.Nodes/max(before.Nodes, 1))*3/2 + 50 }
+func (u Usage) isNearBaseline(before Usage) bool {
+	limitFor := func(countBefore int) int {
+		const slack = 50
+		scaled := countBefore * u.Nodes / max(before.Nodes, 1)
+		return max(countBefore, scaled)*3/2 + slack
+	}
 	const segmentBytes = 16 << 20
 	segments := int(u.Disk / segmentBytes)
-	return u.Files-segments <= most(before.Files) && u.Goroutines <= most(before.Goroutines)
+	return u.Files-segments <= limitFor(before.Files) && u.Goroutines <= limitFor(before.Goroutines)
 }
 
 // checkUsage waits until the resource usage is back at the level before the first fault, and
 // checks the limits for each node.
-func (x *run) checkUsage(ctx context.Context) {
-	var u, own Usage
-	limited, cancel := context.WithTimeout(ctx, healthLimit)
+func (h *harness) checkUsage(ctx context.Context) {
+	var u, unpooled Usage
+	limited, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
-	before := x.report.Before
+	before := h.report.Before
 	err := poll(limited, func() (bool, error) {
-		u, own = x.usage(ctx)
-		return own.onPlateau(x.ownBefore), nil
+		u, unpooled = h.usage(ctx)
+		return unpooled.isNearBaseline(h.usageBeforeWithoutPool), nil
 	})
-	x.report.After = u
+	h.report.After = u
 	if err != nil || u.Memory > maxMemory || u.Files > maxFiles || u.Goroutines > maxGoroutines || u.Disk > maxDisk {
-		x.violate(promiseBounded, "the nodes use up to %d MiB of memory, %d files, %d goroutines, %d MiB of disk; before the first fault: %d MiB, %d, %d, %d MiB",
+		h.violate(promiseBounded, "the nodes use up to %d MiB of memory, %d files, %d goroutines, %d MiB of disk; before the first fault: %d MiB, %d, %d, %d MiB",
 			u.Memory>>20, u.Files, u.Goroutines, u.Disk>>20, before.Memory>>20, before.Files, before.Goroutines, before.Disk>>20)
 	}
-	x.checked("no node uses more than %d MiB of memory, %d files, %d goroutines, %d MiB of disk", u.Memory>>20, u.Files, u.Goroutines, u.Disk>>20)
+	h.recordCheck("no node uses more than %d MiB of memory, %d files, %d goroutines, %d MiB of disk", u.Memory>>20, u.Files, u.Goroutines, u.Disk>>20)
 }

@@ -15,7 +15,7 @@ func TestAFullPoolIsNoLeak(t *testing.T) {
 		{"children beyond the pool", 224, 254, 32, true},
 	} {
 		after := Usage{Nodes: 3, Files: c.files, Goroutines: c.goroutines}.withoutPool(c.children)
-		if leaks := !after.onPlateau(before); leaks != c.leaks {
+		if leaks := !after.isNearBaseline(before); leaks != c.leaks {
 			t.Errorf("%s: a leak is reported: %v, want %v", c.name, leaks, c.leaks)
 		}
 	}

@@ -50,32 +50,32 @@ func (c *cluster) command(n *node) (binary string, args []string) {
 }
 
 // swapNode stops a follower, and starts it with the other version.
-func swapNode(ctx context.Context, x *run, r *rand.Rand) (string, error) {
-	n, err := x.cluster.follower(ctx, r.IntN)
+func swapNode(ctx context.Context, h *harness, r *rand.Rand) (string, error) {
+	n, err := h.cluster.follower(ctx, r.IntN)
 	if err != nil {
 		return "", err
 	}
 	to := n.build.other()
-	return fmt.Sprintf("%s runs %v", n.id, to), x.changeBuild(ctx, to, n)
+	return fmt.Sprintf("%s runs %v", n.id, to), h.changeBuild(ctx, to, n)
 }
 
 // swapLeader kills the leader, so that the other version must recover its files.
-func swapLeader(ctx context.Context, x *run, r *rand.Rand) (string, error) {
-	n, err := x.awaitLeader(ctx)
+func swapLeader(ctx context.Context, h *harness, r *rand.Rand) (string, error) {
+	n, err := h.awaitLeader(ctx)
 	if err != nil {
 		return "", err
 	}
 	n.build = n.build.other()
-	evidence, err := x.killAndRestart(ctx, r, n)
+	evidence, err := h.killAndRestart(ctx, r, n)
 	return fmt.Sprintf("%s runs %v; %s", n.id, n.build, evidence), err
 }
 
 // upgradeAndReturn upgrades all nodes while the level is held, and takes them back to the release.
-func upgradeAndReturn(ctx context.Context, x *run, r *rand.Rand) (string, error) {
-	nodes := x.cluster.members()
+func upgradeAndReturn(ctx context.Context, h *harness, r *rand.Rand) (string, error) {
+	nodes := h.cluster.members()
 	for _, to := range []build{heldBuild, releasedBuild} {
-		r.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
-		if err := x.changeBuild(ctx, to, nodes...); err != nil {
+		shuffle(r, nodes)
+		if err := h.changeBuild(ctx, to, nodes...); err != nil {
 			return "", err
 		}
 	}
@@ -84,61 +84,61 @@ func upgradeAndReturn(ctx context.Context, x *run, r *rand.Rand) (string, error)
 
 // finishUpgrade upgrades all nodes for good. The feature level then rises, so the release must
 // refuse the data of a node, and leave it usable.
-func finishUpgrade(ctx context.Context, x *run, r *rand.Rand) (string, error) {
-	if err := x.changeBuild(ctx, currentBuild, x.cluster.members()...); err != nil {
+func finishUpgrade(ctx context.Context, h *harness, r *rand.Rand) (string, error) {
+	if err := h.changeBuild(ctx, currentBuild, h.cluster.members()...); err != nil {
 		return "", err
 	}
-	n, err := x.cluster.follower(ctx, r.IntN)
+	n, err := h.cluster.follower(ctx, r.IntN)
 	if err != nil {
 		return "", err
 	}
-	err = x.waitUntil(ctx, "the feature level rises on "+n.id, func() bool {
-		ask, cancel := context.WithTimeout(ctx, askLimit)
+	err = h.waitUntil(ctx, "the feature level rises on "+n.id, func() bool {
+		ask, cancel := context.WithTimeout(ctx, requestTimeout)
 		defer cancel()
 		// Stale asks for the node's own state. Without an answer, the level reads as 0.
-		own, _ := api.NewFarmClient(n.conn).One(ask, &api.Call{Stale: true, Op: &api.Call_Status{Status: &api.GetStatus{}}})
-		return own.GetStatus().GetLevel() > uint64(released.Last.Level)
+		reply, _ := api.NewFarmClient(n.conn).One(ask, &api.Call{Stale: true, Op: &api.Call_Status{Status: &api.GetStatus{}}})
+		return reply.GetStatus().GetLevel() > uint64(released.Last.Level)
 	})
 	if err != nil {
 		return "", err
 	}
-	from := x.cluster.logSize(n) // search the log file only from here on
-	if err := x.restartAs(ctx, releasedBuild, n); err != nil {
+	logOffset := h.cluster.logSize(n)
+	if err := h.restartAs(ctx, releasedBuild, n); err != nil {
 		return "", err
 	}
-	if _, _, err := x.cluster.awaitExit(ctx, n, healthLimit); err != nil {
+	if _, _, err := h.cluster.awaitExit(ctx, n, healthTimeout); err != nil {
 		return "", err
 	}
-	if !x.cluster.logged(n, from, "written by a newer farm") {
-		return "", fmt.Errorf("%v does not explain why it refuses the data of %s: %s", releasedBuild, n.id, x.cluster.exitDescription(n))
+	if !h.cluster.logContains(n, logOffset, "written by a newer farm") {
+		return "", fmt.Errorf("%v does not explain why it refuses the data of %s: %s", releasedBuild, n.id, h.cluster.exitDescription(n))
 	}
 	n.build = currentBuild
-	return fmt.Sprintf("the level has risen, and %v refuses the data of %s", releasedBuild, n.id), x.cluster.spawn(n)
+	return fmt.Sprintf("the level has risen, and %v refuses the data of %s", releasedBuild, n.id), h.cluster.spawn(n)
 }
 
 // changeBuild takes nodes to a build one by one. Clients must be served after each step.
-func (x *run) changeBuild(ctx context.Context, to build, nodes ...*node) error {
+func (h *harness) changeBuild(ctx context.Context, to build, nodes ...*node) error {
 	for _, n := range nodes {
 		if n.build == to {
 			continue
 		}
-		if err := x.restartAs(ctx, to, n); err != nil {
+		if err := h.restartAs(ctx, to, n); err != nil {
 			return err
 		}
-		if err := x.cluster.awaitHealthy(ctx); err != nil {
-			return x.reportUnhealthy(ctx, fmt.Sprintf("after %s changed to %v", n.id, to), err)
+		if err := h.cluster.awaitHealthy(ctx); err != nil {
+			return h.reportUnhealthy(ctx, fmt.Sprintf("after %s changed to %v", n.id, to), err)
 		}
-		if err := x.awaitAcknowledgement(ctx, x.history.nextAck()); err != nil {
+		if err := h.awaitAcknowledgement(ctx, h.history.nextAck()); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (x *run) restartAs(ctx context.Context, b build, n *node) error {
-	if err := x.stop(ctx, n); err != nil {
+func (h *harness) restartAs(ctx context.Context, b build, n *node) error {
+	if err := h.stopNode(ctx, n); err != nil {
 		return err
 	}
 	n.build = b
-	return x.cluster.spawn(n)
+	return h.cluster.spawn(n)
 }

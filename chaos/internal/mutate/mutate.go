@@ -26,8 +26,8 @@ type Edit struct{ File, Old, New string }
 // Combination is the source of farm with many faults, each behind a switch.
 type Combination struct {
 	root   string
-	files  map[string]*sourceFile
-	faults [][]Edit
+	files  map[string]*sourceFile // the edited files, by name
+	faults [][]Edit               // by their numbers
 }
 
 // New returns a combination without faults for the checkout in the folder root.
@@ -35,7 +35,7 @@ func New(root string) *Combination {
 	return &Combination{root: root, files: map[string]*sourceFile{}}
 }
 
-// Add adds a fault. The first fault has the number 0.
+// Add adds a fault, which consists of edits. The first fault has the number 0.
 func (c *Combination) Add(edits []Edit) error {
 	edited, err := c.apply(edits)
 	if err != nil {
@@ -50,7 +50,7 @@ func (c *Combination) Add(edits []Edit) error {
 		if err != nil {
 			return err
 		}
-		if !slices.Equal(original.between, faulty.between) { // the text outside the bodies
+		if !slices.Equal(original.outsideBodies, faulty.outsideBodies) {
 			return fmt.Errorf("the fault changes %s outside the bodies of functions", name)
 		}
 		for i, f := range faulty.functions {
@@ -80,6 +80,8 @@ func (c *Combination) apply(edits []Edit) (map[string]string, error) {
 	return files, nil
 }
 
+// file returns the source file with the faults that were added so far. It parses the file at its
+// first use.
 func (c *Combination) file(name string) (*sourceFile, error) {
 	if f := c.files[name]; f != nil {
 		return f, nil
@@ -131,7 +133,7 @@ func (c *Combination) WriteOverlay(dir string) (string, error) {
 
 // LinkerFlag returns the flag of the go command that turns on the fault with a number.
 func (c *Combination) LinkerFlag(fault int) string {
-	words := []string{"-ldflags=-s -w"}
+	words := []string{"-ldflags=-s -w"} // without symbols and debug information
 	for _, e := range c.faults[fault] {
 		words = append(words, fmt.Sprintf("-X farm/%s.%s=%d", path.Dir(e.File), switchName, fault))
 	}

@@ -10,16 +10,18 @@ import (
 
 // sourceFile is a Go file, cut at the braces of its functions.
 type sourceFile struct {
-	between   []string // the text before each body, and after the last one
-	functions []function
+	outsideBodies []string // the text before each body, and after the last one
+	functions     []function
 }
 
+// function is one function of a sourceFile.
 type function struct {
 	results string // as in the declaration
 	body    string // without its braces
 	faults  string // statements that run a faulty body instead
 }
 
+// parse cuts the text of a Go file at the braces of its functions.
 func parse(name, text string) (*sourceFile, error) {
 	tree, err := parser.ParseFile(token.NewFileSet(), name, text, parser.SkipObjectResolution)
 	if err != nil {
@@ -27,29 +29,29 @@ func parse(name, text string) (*sourceFile, error) {
 	}
 	span := func(from, to token.Pos) string { return text[from-tree.FileStart : to-tree.FileStart] }
 	file := &sourceFile{}
-	done := tree.FileStart
+	cutAt := tree.FileStart // where the text after the previous body begins
 	for _, decl := range tree.Decls {
 		f, ok := decl.(*ast.FuncDecl)
 		if !ok || f.Body == nil {
 			continue
 		}
-		file.between = append(file.between, span(done, f.Body.Lbrace+1))
+		file.outsideBodies = append(file.outsideBodies, span(cutAt, f.Body.Lbrace+1))
 		file.functions = append(file.functions, function{
 			results: strings.TrimSpace(span(f.Type.Params.End(), f.Body.Lbrace)),
 			body:    span(f.Body.Lbrace+1, f.Body.Rbrace),
 		})
-		done = f.Body.Rbrace
+		cutAt = f.Body.Rbrace
 	}
-	file.between = append(file.between, span(done, tree.FileEnd))
+	file.outsideBodies = append(file.outsideBodies, span(cutAt, tree.FileEnd))
 	return file, nil
 }
 
 // text returns the content of the file with its faults.
 func (s *sourceFile) text() string {
 	var text strings.Builder
-	text.WriteString(s.between[0])
+	text.WriteString(s.outsideBodies[0])
 	for i, f := range s.functions {
-		text.WriteString(f.faults + f.body + s.between[i+1])
+		text.WriteString(f.faults + f.body + s.outsideBodies[i+1])
 	}
 	return text.String()
 }
