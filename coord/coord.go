@@ -1,5 +1,11 @@
 package coord
 
+// The engine also compiles this file for cells (see Source), and then supplies the hooks wait,
+// waitForRoom, recordPut and recordClose. For compiled programs, doc.go defines these hooks.
+//
+// In a cell, wait(cond) returns at once if cond is true. Otherwise it ends the attempt without any
+// effect, and the task starts again later. So the code after a wait can rely on its condition.
+
 // Mailbox is a queue of messages. The zero value is empty.
 type Mailbox[T any] struct{ Messages []T }
 
@@ -52,8 +58,8 @@ func (c *Channel[T]) Receive() (value T, ok bool) {
 	return takeFirst(&c.Values), true
 }
 
-// Close marks the end of the values. In a message, it takes effect after the earlier messages of
-// the same sender that wait for room.
+// Close marks the end of the values. In a task that was sent as a message, Close takes effect
+// only after the earlier messages of the same sender that still wait for room in Send.
 func (c *Channel[T]) Close() {
 	c.Closed = true
 	recordClose(c.full())
@@ -129,7 +135,8 @@ func (r *Reduction[T]) Add(party int, value T, combine func(a, b T) T) (round in
 	if r.Parts == nil {
 		r.Parts = map[int]T{}
 	}
-	r.Parts[party], round = value, r.Rounds+1
+	r.Parts[party] = value
+	round = r.Rounds + 1
 	if len(r.Parts) == r.Parties {
 		r.Value = r.Parts[0]
 		for i := 1; i < r.Parties; i++ {
@@ -153,14 +160,14 @@ func (r *Reduction[T]) Result(round int) T {
 // WorkList holds items for several parties, whose work can add more items. The zero value is empty.
 type WorkList[T any] struct {
 	Items []T
-	Taken int // items that are in work
+	Taken int // number of items between Take and Done
 }
 
 // Add adds items.
 func (w *WorkList[T]) Add(items ...T) { w.Items = append(w.Items, items...) }
 
 // Take waits for an item and returns it. The party must call Done after its work. ok is false if no
-// item is left and none is in work.
+// item is left, and no party still works on an item.
 func (w *WorkList[T]) Take() (item T, ok bool) {
 	wait(len(w.Items) > 0 || w.Taken == 0)
 	if len(w.Items) == 0 {

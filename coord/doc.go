@@ -20,14 +20,15 @@ import _ "embed"
 //go:embed coord.go
 var Source string
 
-// wait is farm.Wait in cells.
+// wait is the hook for compiled programs, which cannot wait. In cells, it is farm.Wait.
 func wait(cond bool) {
 	if !cond {
 		panic("coord: only cells can wait")
 	}
 }
 
-// In cells, these functions also tell the scheduler how a task uses a mailbox or a channel.
+// In cells, the engine replaces these hooks too. There they also tell the scheduler how a task
+// uses a mailbox or a channel.
 
 func waitForRoom(room bool) { wait(room) }
 func recordPut()            {}

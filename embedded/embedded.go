@@ -56,8 +56,8 @@ const (
 	// silent leader lost. A single replica elects itself after this time.
 	singleHeartbeat  = 20 * time.Millisecond
 	clusterHeartbeat = 300 * time.Millisecond
-	// stopTimeout is the maximum time that Close waits for running tasks, and for the return of the
-	// rest.
+	// stopTimeout limits Close. In this time, the nodes wait for running tasks, and return the
+	// unfinished ones to the scheduler.
 	stopTimeout = 14 * time.Second
 )
 
@@ -75,7 +75,8 @@ var (
 var mainCalled atomic.Bool
 
 // init takes over a child process, so that the packages which import this one are not initialized
-// there. Cells run on another goroutine, because this one is locked to its thread.
+// there: worker.Child never returns in a child, and returns at once in any other process. It runs
+// on another goroutine, because the goroutine of init is locked to its thread.
 func init() {
 	var child sync.WaitGroup
 	child.Go(worker.Child)
@@ -119,11 +120,11 @@ type Options struct {
 
 // Farm is a farm in this process. Its methods are safe for concurrent use.
 type Farm struct {
-	client   *tasks.Client
-	nodes    []*replica.Node
-	once     sync.Once
-	err      error
-	withdraw func() // ends the announcement of the token; can be nil
+	client        *tasks.Client
+	nodes         []*replica.Node // nil for a replica whose start has failed
+	closeOnce     sync.Once
+	closeErr      error
+	withdrawToken func() // hides the token from other programs again; nil in an open farm
 }
 
 // nodeAddrs contains the addresses of a replica. They never change, because the other
@@ -136,38 +137,39 @@ type nodeAddrs struct {
 // Open opens the farm in a folder and returns when it accepts calls. It creates the folder
 // if necessary. ctx limits only the start of the farm. Errors are ErrMain, ErrReplicas,
 // ErrInUse, and errors of the disk and the network. Call Close at the end.
-func Open(ctx context.Context, dir string, o Options) (*Farm, error) {
+func Open(ctx context.Context, dir string, opts Options) (*Farm, error) {
 	if !mainCalled.Load() {
 		return nil, ErrMain
 	}
 	var claim ports.Claim // reserves the chosen ports until the nodes listen
 	defer claim.Release()
-	places, err := loadAddrs(dir, o.Replicas, &claim)
+	addrs, err := loadAddrs(dir, opts.Replicas, &claim)
 	if err != nil {
 		return nil, err
 	}
-	if len(o.HTTP) > 0 && len(o.HTTP) != len(places) {
-		return nil, fmt.Errorf("%w: %d HTTP addresses for %d replicas", ErrReplicas, len(o.HTTP), len(places))
+	if len(opts.HTTP) > 0 && len(opts.HTTP) != len(addrs) {
+		return nil, fmt.Errorf("%w: %d HTTP addresses for %d replicas", ErrReplicas, len(opts.HTTP), len(addrs))
 	}
-	token, err := credential.LocalSecret(dir, o.Open)
+	token, err := credential.LocalSecret(dir, opts.Open) // nil for an open farm
 	if err != nil {
 		return nil, fmt.Errorf("embedded: %w", err)
 	}
-	f := &Farm{nodes: make([]*replica.Node, len(places))}
+	f := &Farm{nodes: make([]*replica.Node, len(addrs))}
 	var starts sync.WaitGroup
-	errs := make([]error, len(places))
-	for i := range places {
-		config := replicaConfig(dir, places, i, o)
+	errs := make([]error, len(addrs))
+	for i := range addrs {
+		config := replicaConfig(dir, addrs, i, opts)
 		config.Token = token
 		starts.Go(func() { f.nodes[i], errs[i] = replica.Start(ctx, config) })
 	}
 	starts.Wait()
 	if err = errors.Join(errs...); err == nil {
-		client := tasks.Options{NoToken: token == nil}
+		dialOpts := tasks.Options{NoToken: token == nil}
 		if token != nil {
-			client.Token, f.withdraw = token.Text(), credential.Announce(*token, dir, f.Addrs())
+			dialOpts.Token = token.Text()
+			f.withdrawToken = credential.Announce(*token, dir, f.Addrs())
 		}
-		f.client, err = client.Dial(ctx, f.Addrs()...)
+		f.client, err = dialOpts.Dial(ctx, f.Addrs()...)
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("embedded: open %s: %w", dir, err), f.Close())
@@ -176,82 +178,92 @@ func Open(ctx context.Context, dir string, o Options) (*Farm, error) {
 }
 
 // replicaConfig returns the configuration of replica i.
-func replicaConfig(dir string, places []nodeAddrs, i int, o Options) replica.Config {
-	slots := cmp.Or(o.Slots, o.CPUs, offer.Detect().CPUs)
-	c := replica.Config{ID: fmt.Sprintf("n%d", i+1), Data: filepath.Join(dir, fmt.Sprintf("n%d", i+1)),
-		// Each replica gets an equal share of the slots, rounded up.
-		Listen: places[i].API, Raft: places[i].Raft, Slots: (slots + len(places) - 1) / len(places),
-		BootstrapExpect: len(places), Heartbeat: singleHeartbeat, Logger: o.Logger, Version: "embedded"}
-	c.NoResources = i > 0
-	if i == 0 { // the replicas share one machine
-		c.CPUs, c.Memory, c.Resources = o.CPUs, o.Memory, o.Resources
+func replicaConfig(dir string, addrs []nodeAddrs, i int, opts Options) replica.Config {
+	slots := cmp.Or(opts.Slots, opts.CPUs, offer.Detect().CPUs)
+	id := fmt.Sprintf("n%d", i+1)
+	config := replica.Config{
+		ID:              id,
+		Data:            filepath.Join(dir, id),
+		Listen:          addrs[i].API,
+		Raft:            addrs[i].Raft,
+		Slots:           (slots + len(addrs) - 1) / len(addrs), // an equal share, rounded up
+		BootstrapExpect: len(addrs),
+		Heartbeat:       singleHeartbeat,
+		Logger:          opts.Logger,
+		Version:         "embedded",
+		NoResources:     i > 0,
 	}
-	c.Allow = o.Allow
+	if i == 0 { // the replicas share one machine, so only the first one offers its resources
+		config.CPUs, config.Memory, config.Resources = opts.CPUs, opts.Memory, opts.Resources
+	}
+	config.Allow = opts.Allow
 	// Programs and commands must not reach the farm's folder.
-	c.Allow.Secrets = append([]string{dir}, o.Allow.Secrets...)
-	c.Traces.Endpoint = o.TraceEndpoint
-	if len(o.HTTP) > 0 {
-		c.HTTP.Address = o.HTTP[i]
+	config.Allow.Secrets = append([]string{dir}, opts.Allow.Secrets...)
+	config.Traces.Endpoint = opts.TraceEndpoint
+	if len(opts.HTTP) > 0 {
+		config.HTTP.Address = opts.HTTP[i]
 	}
-	if len(places) > 1 {
-		c.Heartbeat = clusterHeartbeat
-		for _, p := range places {
-			c.Join = append(c.Join, p.API)
+	if len(addrs) > 1 {
+		config.Heartbeat = clusterHeartbeat
+		for _, peer := range addrs {
+			config.Join = append(config.Join, peer.API)
 		}
 	}
-	return c
+	return config
 }
 
 // addrsFile is the name of the file that contains the addresses of the replicas.
 const addrsFile = "embedded.json"
 
-// loadAddrs returns the addresses of the replicas in a folder, or chooses them for a new
-// folder. A single replica gets free ports at each start.
-func loadAddrs(dir string, n int, claim *ports.Claim) ([]nodeAddrs, error) {
-	if n != 0 && n != 1 && n != 3 {
-		return nil, fmt.Errorf("%w: %d; use 1 or 3", ErrReplicas, n)
+// loadAddrs returns the addresses of the replicas in a folder, or chooses and stores them for a new
+// folder. The parameter replicas is Options.Replicas.
+func loadAddrs(dir string, replicas int, claim *ports.Claim) ([]nodeAddrs, error) {
+	if replicas != 0 && replicas != 1 && replicas != 3 {
+		return nil, fmt.Errorf("%w: %d; use 1 or 3", ErrReplicas, replicas)
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
 	path := filepath.Join(dir, addrsFile)
 	b, err := os.ReadFile(path)
-	var places []nodeAddrs
+	var addrs []nodeAddrs
 	switch {
 	case err == nil:
-		if err := json.Unmarshal(b, &places); err != nil {
+		if err := json.Unmarshal(b, &addrs); err != nil {
 			return nil, fmt.Errorf("embedded: %s cannot be read: %w", path, err)
 		}
-		if len(places) == 0 {
+		if len(addrs) == 0 {
 			return nil, fmt.Errorf("embedded: %s lists no replica", path)
 		}
-		if n != 0 && n != len(places) {
-			return nil, fmt.Errorf("%w: %s has %d, not %d", ErrReplicas, dir, len(places), n)
+		if replicas != 0 && replicas != len(addrs) {
+			return nil, fmt.Errorf("%w: %s has %d, not %d", ErrReplicas, dir, len(addrs), replicas)
 		}
-		return places, nil
+		return addrs, nil
 	case !errors.Is(err, fs.ErrNotExist):
 		return nil, err
 	}
-	places = make([]nodeAddrs, max(n, 1))
-	if len(places) == 1 {
-		places[0] = nodeAddrs{"127.0.0.1:0", "127.0.0.1:0"}
-	} else if err := chooseFreePorts(places, claim); err != nil {
+	// The folder is new.
+	addrs = make([]nodeAddrs, max(replicas, 1))
+	if len(addrs) == 1 {
+		// A single replica has no peers, so port 0 lets it take any free ports at each start.
+		addrs[0] = nodeAddrs{API: "127.0.0.1:0", Raft: "127.0.0.1:0"}
+	} else if err := chooseFreePorts(addrs, claim); err != nil {
 		return nil, err
 	}
-	if b, err = json.Marshal(places); err != nil {
+	if b, err = json.Marshal(addrs); err != nil {
 		return nil, err
 	}
-	return places, os.WriteFile(path, append(b, '\n'), 0o600)
+	return addrs, os.WriteFile(path, append(b, '\n'), 0o600)
 }
 
 // chooseFreePorts gives each replica addresses with free ports.
-func chooseFreePorts(places []nodeAddrs, claim *ports.Claim) error {
-	for i := range places {
-		addrs, err := claim.ReserveAny(2)
+func chooseFreePorts(addrs []nodeAddrs, claim *ports.Claim) error {
+	for i := range addrs {
+		pair, err := claim.ReserveAny(2)
 		if err != nil {
 			return fmt.Errorf("embedded: %w", err)
 		}
-		places[i] = nodeAddrs{API: addrs[0], Raft: addrs[1]}
+		addrs[i] = nodeAddrs{API: pair[0], Raft: pair[1]}
 	}
 	return nil
 }
@@ -262,26 +274,26 @@ func (f *Farm) Client() *tasks.Client { return f.client }
 // Addrs returns the addresses at which other programs on this machine can reach the farm.
 // Pass them to tasks.Dial or to the --addr flag of the farm command.
 func (f *Farm) Addrs() []string {
-	var out []string
-	for _, n := range f.nodes {
-		if n != nil {
-			out = append(out, n.API())
+	var addrs []string
+	for _, node := range f.nodes {
+		if node != nil {
+			addrs = append(addrs, node.API())
 		}
 	}
-	return out
+	return addrs
 }
 
 // Close stops the farm. Running tasks get some seconds to end; otherwise they run again
 // when the folder is opened next time. After Close, no goroutine, child process or open
 // file of the farm remains. It can be called several times.
 func (f *Farm) Close() error {
-	f.once.Do(func() { f.err = f.stop() })
-	return f.err
+	f.closeOnce.Do(func() { f.closeErr = f.stop() })
+	return f.closeErr
 }
 
 func (f *Farm) stop() error {
-	if f.withdraw != nil {
-		f.withdraw()
+	if f.withdrawToken != nil {
+		f.withdrawToken()
 	}
 	if f.client != nil {
 		_ = f.client.Close()
@@ -290,9 +302,9 @@ func (f *Farm) stop() error {
 	defer cancel()
 	var stops sync.WaitGroup
 	errs := make([]error, len(f.nodes))
-	for i, n := range f.nodes {
-		if n != nil {
-			stops.Go(func() { errs[i] = n.Stop(ctx) })
+	for i, node := range f.nodes {
+		if node != nil {
+			stops.Go(func() { errs[i] = node.Stop(ctx) })
 		}
 	}
 	stops.Wait()

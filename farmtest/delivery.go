@@ -9,21 +9,25 @@ import (
 	"farm/internal/program/host"
 )
 
-// maxAtOnce is the number of deliveries at one moment from which a Farm assumes an endless loop.
-const maxAtOnce = 100_000
+// This file delivers the messages of a Farm. enqueue adds a message to Farm.waiting, and Advance
+// moves the clock from one due message to the next and passes each to deliver.
 
-// delivery is a message in a Farm.
+// maxDeliveriesAtOnce is the number of deliveries at one time of the clock from which a Farm
+// assumes an endless loop.
+const maxDeliveriesAtOnce = 100_000
+
+// delivery is a message or the call of a client, with the state that a Farm keeps for it.
 type delivery struct {
 	Message
-	encoded   [][]byte // its arguments
-	sender    string
-	attempts  uint32
-	start     time.Time
-	deadline  time.Time // zero if it has none
-	timer     string
-	reply     *host.Call       // nil unless it is a request whose sender exists
-	repliesTo host.TestOutcome // zero unless it is a reply
-	round     *roundState      // nil outside a loop
+	encodedArgs [][]byte
+	sender      string // a namespace; empty for the call of a client
+	attempts    uint32
+	start       time.Time        // the earliest time at which it can run
+	deadline    time.Time        // zero if it has none
+	timerName   string           // empty unless it is a named timer
+	reply       *host.Call       // the sender's method that gets the outcome; nil if no reply is wanted
+	repliesTo   host.TestOutcome // in a reply, the outcome of the request; otherwise zero
+	round       *roundState      // nil outside a loop
 }
 
 // Advance moves the farm's clock, and delivers the messages in the order of their times. That clock
@@ -37,26 +41,27 @@ type delivery struct {
 func (f *Farm) Advance(by time.Duration) {
 	f.t.Helper()
 	end := f.now.Add(max(by, 0))
-	for atOnce := 0; ; atOnce++ {
-		d, at := f.next()
+	for atOnce := 0; ; atOnce++ { // counts the deliveries since the clock has last moved
+		d, at := f.nextDue()
 		if d == nil || at.After(end) {
 			break
 		}
 		if at.After(f.now) {
-			f.now, atOnce = at, 0
+			f.now = at
+			atOnce = 0
 		}
-		if atOnce == maxAtOnce {
-			f.t.Fatalf("farmtest: %d messages have arrived at the same time, and %s in %s is still due", maxAtOnce, d.Call, d.Namespace)
+		if atOnce == maxDeliveriesAtOnce {
+			f.t.Fatalf("farmtest: %d messages have arrived at the same time, and %s in %s is still due", maxDeliveriesAtOnce, d.Call, d.Namespace)
 		}
-		f.waiting = slices.DeleteFunc(f.waiting, func(x *delivery) bool { return x == d })
+		f.waiting = slices.DeleteFunc(f.waiting, func(other *delivery) bool { return other == d })
 		f.deliver(d)
 	}
 	f.now = end
 }
 
-// next returns the message that starts or expires first, with that time. It returns nil if there is
-// none.
-func (f *Farm) next() (first *delivery, at time.Time) {
+// nextDue returns the message that starts or expires first, with that time. It returns nil if there
+// is none.
+func (f *Farm) nextDue() (first *delivery, at time.Time) {
 	consider := func(d *delivery, event time.Time) {
 		if first == nil || event.Before(at) {
 			first, at = d, event
@@ -75,34 +80,41 @@ func (f *Farm) next() (first *delivery, at time.Time) {
 
 // canStart reports whether a message waits only for its time.
 func (f *Farm) canStart(d *delivery) bool {
-	if f.paused[d.Namespace] || d.Namespace == "" || f.structOf(d.Call) == nil {
+	callsKnownObject := d.Namespace != "" && f.receiverOf(d.Call) != nil
+	if f.paused[d.Namespace] || !callsKnownObject {
 		return false
 	}
-	return len(d.After) == 0 || !slices.ContainsFunc(f.waiting, func(x *delivery) bool { return slices.Contains(d.After, x.ID) })
+	isDependency := func(other *delivery) bool { return slices.Contains(d.After, other.ID) }
+	return len(d.After) == 0 || !slices.ContainsFunc(f.waiting, isDependency)
 }
 
 // isDuplicate reports whether another task has the ID or the unique key of a new message. The
 // sender's own key does not count, because a task can pass its key on.
-func (f *Farm) isDuplicate(d, sentBy *delivery) bool {
-	key := d.Unique.Key
-	if isUsed := f.usedIDs[d.ID] != nil; isUsed || key == "" {
-		return isUsed
+func (f *Farm) isDuplicate(d, sendingCall *delivery) bool {
+	if f.usedIDs[d.ID] != nil {
+		return true
 	}
-	// A key with For is held for its period, and any other key while its task waits.
-	isInPeriod := f.now.Before(f.periods[key]) && key != sentBy.Unique.Key
-	return isInPeriod || slices.ContainsFunc(f.waiting, func(x *delivery) bool { return x.Unique.Key == key && x.Unique.For == 0 })
+	key := d.Unique.Key
+	if key == "" {
+		return false
+	}
+	// A key with Unique.For is held for that period, and any other key while its task waits.
+	isHeldForPeriod := f.now.Before(f.keyHeldUntil[key]) && key != sendingCall.Unique.Key
+	holdsKey := func(other *delivery) bool { return other.Unique.Key == key && other.Unique.For == 0 }
+	return isHeldForPeriod || slices.ContainsFunc(f.waiting, holdsKey)
 }
 
-// add lets a new message wait.
-func (f *Farm) add(d *delivery) {
+// enqueue adds a new message to f.waiting, and derives its start and deadline from its options.
+func (f *Farm) enqueue(d *delivery) {
 	f.usedIDs[d.ID] = d
 	if d.Unique.For > 0 {
-		f.periods[d.Unique.Key] = f.now.Add(d.Unique.For)
+		f.keyHeldUntil[d.Unique.Key] = f.now.Add(d.Unique.For)
 	}
-	d.start, d.deadline = f.now.Add(max(d.Delay, 0)), d.Deadline
+	d.start = f.now.Add(max(d.Delay, 0))
 	if d.At.After(d.start) {
 		d.start = d.At
 	}
+	d.deadline = d.Deadline
 	if d.Within > 0 {
 		d.deadline = f.now.Add(d.Within)
 	}
@@ -110,35 +122,38 @@ func (f *Farm) add(d *delivery) {
 	slices.SortStableFunc(f.waiting, func(a, b *delivery) int { return a.start.Compare(b.start) })
 }
 
-// deliver ends a message, and sends its reply.
+// deliver runs a message, and enqueues its reply. If the message fails and has no reply, nobody
+// hears the error. A real farm would then set the message aside ("park" it), so the test fails.
 func (f *Farm) deliver(d *delivery) {
 	f.t.Helper()
-	end := f.outcomeOf(d)
+	outcome := f.runWithRetries(d)
 	switch {
 	case d.reply != nil: // the reply carries an error too
 		task := farm.Task{ID: d.ID + "/reply", Namespace: d.sender, Call: d.reply.Method.(string)}
-		f.add(&delivery{Message: Message{Task: task, Arguments: d.reply.Arguments}, sender: d.sender, repliesTo: end, round: d.round})
-	case end.Error != "":
-		f.t.Errorf("farmtest: a farm would park the message %s from %s to %s: %s", d.Call, d.sender, d.Namespace, end.Error)
+		reply := Message{Task: task, Arguments: d.reply.Arguments}
+		f.enqueue(&delivery{Message: reply, sender: d.sender, repliesTo: outcome, round: d.round})
+	case outcome.Error != "":
+		f.t.Errorf("farmtest: a farm would park the message %s from %s to %s: %s", d.Call, d.sender, d.Namespace, outcome.Error)
 	}
 }
 
-// outcomeOf runs a message with its retries, unless it has expired.
-func (f *Farm) outcomeOf(d *delivery) (end host.TestOutcome) {
+// runWithRetries runs a message with its retries, unless it has expired.
+func (f *Farm) runWithRetries(d *delivery) (outcome host.TestOutcome) {
 	f.t.Helper()
-	end.Request = d.ID
+	outcome.Request = d.ID
 	if !d.deadline.IsZero() && !d.deadline.After(f.now) {
-		end.Error, end.Unanswered = "its deadline came while it waited", true
-		return end
+		outcome.Error = "its deadline came while it waited"
+		outcome.Unanswered = true
+		return outcome
 	}
-	result, err := f.run(d)
+	result, err := f.runAttempt(d)
 	for retry := 0; err != nil && retry < d.Retries; retry++ {
-		result, err = f.run(d)
+		result, err = f.runAttempt(d)
 	}
 	if err != nil {
-		end.Error = cmp.Or(err.Error(), "the function returned an error without a text")
-	} else if err := end.SetResult(result); err != nil {
+		outcome.Error = cmp.Or(err.Error(), "the function returned an error without a text")
+	} else if err := outcome.SetResult(result); err != nil {
 		f.t.Fatalf("farmtest: the result of %s: %v", d.Call, err)
 	}
-	return end
+	return outcome
 }

@@ -29,24 +29,32 @@ type Farm struct {
 	// Args stands for the flag --arg of "farm deploy". Each method can read it with farm.Arg.
 	Args map[string]string
 
-	t       testing.TB
-	structs map[string]*host.TestObject // zero values, by name
-	objects map[string]*host.TestObject // by namespace
-	paused  map[string]bool
-	now     time.Time
-	waiting []*delivery          // by their start, and then as they were sent
-	usedIDs map[string]*delivery // of all messages so far
-	periods map[string]time.Time // when each unique key with For becomes free
+	t            testing.TB
+	receivers    map[string]*host.TestObject // a zero value of each receiver type, by type name
+	objects      map[string]*host.TestObject // by namespace
+	paused       map[string]bool             // by namespace
+	now          time.Time
+	waiting      []*delivery          // sorted by start, and then in the order of sending
+	usedIDs      map[string]*delivery // of all messages so far
+	keyHeldUntil map[string]time.Time // when each unique key with For becomes free
 
-	readable map[string]bool // the methods that have passed checkMark
+	checkedReads map[string]bool // the methods that have passed checkReadMark
 }
 
 // New returns a farm without objects. The receivers are values such as &Order{}, of which only the
 // types count. Messages to other types and all other subtasks keep waiting.
 func New(t testing.TB, receivers ...any) *Farm {
 	t.Helper()
-	f := &Farm{t: t, structs: map[string]*host.TestObject{}, objects: map[string]*host.TestObject{}, now: time.Now(),
-		paused: map[string]bool{}, usedIDs: map[string]*delivery{}, periods: map[string]time.Time{}, readable: map[string]bool{}}
+	f := &Farm{
+		t:            t,
+		receivers:    map[string]*host.TestObject{},
+		objects:      map[string]*host.TestObject{},
+		paused:       map[string]bool{},
+		now:          time.Now(),
+		usedIDs:      map[string]*delivery{},
+		keyHeldUntil: map[string]time.Time{},
+		checkedReads: map[string]bool{},
+	}
 	for _, receiver := range receivers {
 		v := reflect.Indirect(reflect.ValueOf(receiver))
 		if v.Kind() != reflect.Struct {
@@ -54,7 +62,7 @@ func New(t testing.TB, receivers ...any) *Farm {
 		}
 		zero, err := host.NewTestObject(v.Type())
 		f.must(err)
-		f.structs[v.Type().Name()] = zero
+		f.receivers[v.Type().Name()] = zero
 	}
 	return f
 }
@@ -66,10 +74,10 @@ func Object[T any](f *Farm, namespace string) *T {
 	if f.objects[namespace] == nil {
 		return nil
 	}
-	found := f.objects[namespace].Pointer()
-	object, fits := found.(*T)
-	if !fits {
-		f.t.Fatalf("farmtest: namespace %s has a %T, not a %T", namespace, found, object)
+	pointer := f.objects[namespace].Pointer()
+	object, ok := pointer.(*T)
+	if !ok {
+		f.t.Fatalf("farmtest: namespace %s has a %T, not a %T", namespace, pointer, object)
 	}
 	return object
 }
@@ -78,9 +86,9 @@ func Object[T any](f *Farm, namespace string) *T {
 // as for farm.Message.Send. Call returns its result, which is nil if it has none, and its error.
 func (f *Farm) Call(namespace string, method any, args ...any) (result any, err error) {
 	f.t.Helper()
-	v, err := f.run(f.newCall(namespace, method, args))
-	if v.IsValid() {
-		result = v.Interface()
+	returned, err := f.runAttempt(f.newCall(namespace, method, args))
+	if returned.IsValid() {
+		result = returned.Interface()
 	}
 	f.Advance(0)
 	return result, err
@@ -89,18 +97,18 @@ func (f *Farm) Call(namespace string, method any, args ...any) (result any, err 
 // newCall returns the call of a client.
 func (f *Farm) newCall(namespace string, method any, args []any) *delivery {
 	f.t.Helper()
-	name := f.checkCall(namespace, method)
+	name := f.methodName(namespace, method)
 	task := farm.Task{ID: host.NewTestID(), Namespace: namespace, Call: name}
 	return &delivery{Message: Message{Task: task, Arguments: args}}
 }
 
-// checkCall returns the name of a method, and fails the test unless a client could call it.
-func (f *Farm) checkCall(namespace string, method any) string {
+// methodName returns the name of a method, and fails the test unless a client could call it.
+func (f *Farm) methodName(namespace string, method any) string {
 	f.t.Helper()
 	name, err := host.NameOf(method)
 	f.must(err)
 	f.must(checkNamespace(namespace))
-	if f.structOf(name) == nil {
+	if f.receiverOf(name) == nil {
 		f.t.Fatalf("farmtest: give New the receiver of %s", name)
 	}
 	return name
@@ -126,16 +134,17 @@ func (f *Farm) Waiting() []Message {
 	return list
 }
 
-// structOf returns the receiver of a method, or nil if the farm does not know it.
-func (f *Farm) structOf(method string) *host.TestObject {
+// receiverOf returns the zero receiver of a method with a name like "Type.Method", or nil if New
+// has not been given that type.
+func (f *Farm) receiverOf(method string) *host.TestObject {
 	name, _, _ := strings.Cut(method, ".")
-	return f.structs[name]
+	return f.receivers[name]
 }
 
 // objectFor returns the receiver of a call. A new object exists only once a call has succeeded.
 func (f *Farm) objectFor(d *delivery) *host.TestObject {
 	f.t.Helper()
-	zero, object := f.structOf(d.Call), f.objects[d.Namespace]
+	zero, object := f.receiverOf(d.Call), f.objects[d.Namespace]
 	if object == nil {
 		return zero.Another()
 	}
@@ -145,56 +154,70 @@ func (f *Farm) objectFor(d *delivery) *host.TestObject {
 	return object
 }
 
-// run makes one attempt of a call, and commits it if it succeeds.
-func (f *Farm) run(d *delivery) (result reflect.Value, err error) {
+// runAttempt makes one attempt of a call, and commits it if it succeeds. The object's Store encodes
+// its fields as a worker would, and its Load returns to the fields of the last Store.
+func (f *Farm) runAttempt(d *delivery) (result reflect.Value, err error) {
 	f.t.Helper()
 	object := f.objectFor(d)
-	f.must(object.Store()) // the test can have changed the fields
+	f.must(object.Store()) // the test may have changed the fields through Object
 	d.attempts++
-	r := &host.Recording{Namespace: d.Namespace, Task: d.ID, Attempt: d.attempts, Args: map[string]string{}}
-	r.Place = d.round.placeOf(d.Namespace)
-	maps.Copy(r.Args, d.Args)
-	maps.Copy(r.Args, f.Args)
+	recording := &host.Recording{Namespace: d.Namespace, Task: d.ID, Attempt: d.attempts, Args: map[string]string{}}
+	recording.Place = d.round.placeOf(d.Namespace)
+	maps.Copy(recording.Args, d.Args)
+	maps.Copy(recording.Args, f.Args)
 	call := host.TestCall{Method: d.Call, Inputs: d.Inputs, Arguments: d.Arguments, RepliesTo: d.repliesTo}
-	record(r, func() { result, err = call.Run(object.Pointer()) })
+	record(recording, func() { result, err = call.Run(object.Pointer()) })
 	if err == nil {
-		f.must(f.checkSent(d, r))
+		f.must(f.checkSent(d, recording))
 		f.must(object.Store())
 		f.objects[d.Namespace] = object
-		f.commit(d, r)
+		f.commit(d, recording)
 	}
 	f.must(object.Load()) // reload the stored fields, which also undoes a failed call
 	return result, err
 }
 
-// commit applies the effects of a successful call.
-func (f *Farm) commit(call *delivery, r *host.Recording) {
+// commit applies the recorded effects of a successful call: its vote to stop a loop, its timers and
+// messages, and the removal of its namespace.
+func (f *Farm) commit(call *delivery, recording *host.Recording) {
 	f.t.Helper()
-	own := call.Namespace
-	if r.VotesToStop.Load() && r.Place.Position >= 0 { // only a namespace of the group can vote
-		call.round.votes[own] = true
+	namespace := call.Namespace
+	isInGroup := recording.Place.Position >= 0
+	if recording.VotesToStop.Load() && isInGroup {
+		call.round.stopVotes[namespace] = true
 	}
 	// Remove the named timers that the call has replaced or cancelled.
-	f.waiting = slices.DeleteFunc(f.waiting, func(d *delivery) bool { return d.sender == own && r.EndsTimer(d.timer) })
-	sent, removed := r.Contents()
+	f.waiting = slices.DeleteFunc(f.waiting, func(d *delivery) bool {
+		return d.sender == namespace && recording.EndsTimer(d.timerName)
+	})
+	sent, removed := recording.Contents()
 	for _, s := range sent {
-		d := &delivery{Message: messageOf(s), encoded: s.Encoded, sender: own, timer: s.Timer, reply: s.Reply}
-		if isTimer := d.Delay > 0 || !d.At.IsZero(); !isTimer {
+		d := &delivery{Message: messageOf(s), encodedArgs: s.Encoded, sender: namespace, timerName: s.Timer, reply: s.Reply}
+		isTimer := d.Delay > 0 || !d.At.IsZero()
+		if !isTimer { // a round waits for its messages, but not for its timers
 			d.round = call.round
 		}
 		f.must(f.checkID(d))
 		if !f.isDuplicate(d, call) {
-			f.add(d)
+			f.enqueue(d)
 		}
 	}
-	if !removed {
-		return
+	if removed {
+		f.removeObject(call)
 	}
-	// The removal of an object cancels its messages to itself, and the replies that it awaits.
-	delete(f.objects, own)
-	f.waiting = slices.DeleteFunc(f.waiting, func(d *delivery) bool { return d.sender == own && d.Namespace == own })
+}
+
+// removeObject removes the object in which a call has run. It cancels the object's messages to
+// itself, and the replies that the object awaits.
+func (f *Farm) removeObject(call *delivery) {
+	namespace := call.Namespace
+	delete(f.objects, namespace)
+	f.waiting = slices.DeleteFunc(f.waiting, func(d *delivery) bool {
+		return d.sender == namespace && d.Namespace == namespace
+	})
+	// The call itself can be a request of the object, and has already left f.waiting.
 	for _, d := range append(slices.Clone(f.waiting), call) {
-		if d.sender == own {
+		if d.sender == namespace {
 			d.reply = nil
 		}
 	}

@@ -22,12 +22,12 @@ import (
 
 // Effects are what a call has done, apart from changing fields.
 type Effects struct {
-	Messages []Message // all messages and subtasks, in their order; only a Farm has replies
-	Removed  bool      // it has called farm.RemoveNamespace
+	Messages []Message // all messages and subtasks in their order, without replies
+	Removed  bool      // the call has used farm.RemoveNamespace
 }
 
-// Message is a message, a timer or another subtask. Its ID is the result of the function that has
-// sent it.
+// Message is a message, a timer or another subtask. Its ID is the one that farm.Send or farm.Submit
+// has returned to the sender.
 type Message struct {
 	farm.Task
 	farm.Needs
@@ -41,9 +41,9 @@ type Message struct {
 // include the effects of the goroutines that the function starts. On a farm, they happen only if
 // the method succeeds.
 func Run(namespace string, call func()) Effects {
-	r := &host.Recording{Namespace: namespace}
-	record(r, call)
-	sent, removed := r.Contents()
+	recording := &host.Recording{Namespace: namespace}
+	record(recording, call)
+	sent, removed := recording.Contents()
 	effects := Effects{Removed: removed}
 	for _, s := range sent {
 		effects.Messages = append(effects.Messages, messageOf(s))
@@ -51,16 +51,7 @@ func Run(namespace string, call func()) Effects {
 	return effects
 }
 
-// record runs call with a recording for its effects. New profiler labels identify the goroutine,
-// and those that it starts, to FindRecording.
-func record(r *host.Recording, call func()) {
-	defer setLabels(labels())
-	pprof.SetGoroutineLabels(pprof.WithLabels(context.Background(), pprof.Labels("farmtest", r.Namespace)))
-	recordings.Store(labels(), r)
-	defer recordings.Delete(labels())
-	call()
-}
-
+// messageOf decodes a recorded message or subtask.
 func messageOf(s host.Sent) Message {
 	m := Message{Arguments: s.Arguments}
 	if err := json.Unmarshal(s.Description, &m); err != nil {
@@ -83,11 +74,24 @@ func (m Message) Deliver(receiver any) (effects Effects, err error) {
 	return effects, nil
 }
 
-// recordings has the recording of each running call of Run, by the address of its labels. The
-// labels for profiles are the only state that a goroutine passes on to the goroutines that it
-// starts.
+// record runs call, and collects its effects in r.
+//
+// Functions such as farm.Send must find r from any goroutine that call starts, while other tests
+// run in parallel. Profiler labels are the only state that a goroutine passes on to the goroutines
+// that it starts. So record sets new labels, and registers r under their address.
+func record(r *host.Recording, call func()) {
+	previous := labels()
+	defer setLabels(previous)
+	pprof.SetGoroutineLabels(pprof.WithLabels(context.Background(), pprof.Labels("farmtest", r.Namespace)))
+	recordings.Store(labels(), r)
+	defer recordings.Delete(labels())
+	call()
+}
+
+// recordings has the *host.Recording of each running call of record, by the address of its labels.
 var recordings sync.Map
 
+// init lets the functions of package farm find the recording of the calling goroutine.
 func init() {
 	host.FindRecording = func() *host.Recording {
 		found, _ := recordings.Load(labels())
@@ -96,7 +100,8 @@ func init() {
 	}
 }
 
-// Go's runtime promises to keep these two functions.
+// These two functions get and set the address of the calling goroutine's profiler labels. Package
+// pprof does not export them, but Go's runtime promises to keep them.
 
 //go:linkname labels runtime/pprof.runtime_getProfLabel
 func labels() unsafe.Pointer

@@ -9,12 +9,13 @@ import (
 
 // roundState is one round of a loop.
 type roundState struct {
-	number int
-	group  []string
-	votes  map[string]bool // by namespace
+	number    int // from 1
+	group     []string
+	stopVotes map[string]bool // the namespaces that have called farm.VoteToStop
 }
 
-// placeOf returns the place of a namespace in a round, which can be nil.
+// placeOf returns the number of the round and the position of a namespace in its group, which is -1
+// outside the group. For a nil r, which means a call outside any loop, it returns the zero Place.
 func (r *roundState) placeOf(namespace string) round.Place {
 	if r == nil {
 		return round.Place{}
@@ -32,24 +33,25 @@ func (f *Farm) Loop(group []string, rounds int, method any, args ...any) (done i
 		f.t.Fatalf("farmtest: a loop needs at least one round, and a group of different namespaces")
 	}
 	for done < rounds {
-		r := &roundState{number: done + 1, group: group, votes: map[string]bool{}}
+		r := &roundState{number: done + 1, group: group, stopVotes: map[string]bool{}}
 		if err := f.runRound(r, method, args); err != nil {
 			return done, err
 		}
 		done++
-		if len(r.votes) == len(group) {
+		if len(r.stopVotes) == len(group) {
 			break
 		}
 	}
 	return done, nil
 }
 
+// runRound calls the method in each namespace of the group, and only then delivers their messages.
 func (f *Farm) runRound(r *roundState, method any, args []any) error {
 	f.t.Helper()
 	for _, namespace := range r.group {
 		call := f.newCall(namespace, method, args)
 		call.round = r
-		if _, err := f.run(call); err != nil {
+		if _, err := f.runAttempt(call); err != nil {
 			return fmt.Errorf("round %d in %s: %w", r.number, namespace, err)
 		}
 	}

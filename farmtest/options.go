@@ -13,37 +13,37 @@ import (
 	"farm/internal/work/names"
 )
 
-// The packages with a farm's checks of options are no part of programs. So this file repeats
-// the checks, and a test compares the two.
+// This file repeats a farm's checks of the options of a task, and a test compares the two. An
+// import would add those packages to the source that farm compiles into the programs of users.
 
 const (
 	day         = 24 * time.Hour
 	year        = 366 * day
-	maxHorizon  = 100 * year
+	maxHorizon  = 100 * year // how far in the future a start or a deadline can be
 	maxKeep     = 90 * day
 	maxRetries  = 1000
 	maxKeyBytes = 256
-	maxAfter    = 100
+	maxAfter    = 100 // number of tasks on which a task can depend
 )
 
 // checkOptions returns an error if a farm would refuse the options of a subtask at the given time.
 // It does not check what the task needs of its worker.
-func checkOptions(t *farm.Task, now time.Time) error {
+func checkOptions(task *farm.Task, now time.Time) error {
 	return cmp.Or(
-		checkNames(t),
-		checkRange("Delay", max(t.Delay, 0), 0, maxHorizon),
-		checkRange("Within", t.Within, 0, maxHorizon),
-		checkDate("At", t.At, now),
-		checkDate("Deadline", t.Deadline, now),
-		checkRange("Timeout", t.Timeout, 0, year),
-		checkRange("Keep", cmp.Or(t.Keep, maxKeep), time.Second, maxKeep),
-		checkRange("Retries", t.Retries, 0, maxRetries),
-		checkBackoff(t),
-		checkRange("Priority", t.Priority, math.MinInt32, math.MaxInt32),
-		checkRange("the length of Key", len(t.Key), 0, maxKeyBytes),
-		checkAfter(t.After),
-		checkUnique(t.Unique),
-		checkCombinations(t))
+		checkNames(task),
+		checkRange("Delay", max(task.Delay, 0), 0, maxHorizon), // a negative delay means none
+		checkRange("Within", task.Within, 0, maxHorizon),
+		checkDate("At", task.At, now),
+		checkDate("Deadline", task.Deadline, now),
+		checkRange("Timeout", task.Timeout, 0, year),
+		checkRange("Keep", cmp.Or(task.Keep, maxKeep), time.Second, maxKeep), // 0 means the default
+		checkRange("Retries", task.Retries, 0, maxRetries),
+		checkBackoff(task),
+		checkRange("Priority", task.Priority, math.MinInt32, math.MaxInt32),
+		checkRange("the length of Key", len(task.Key), 0, maxKeyBytes),
+		checkAfter(task.After),
+		checkUnique(task.Unique),
+		checkCombinations(task))
 }
 
 func checkRange[T int | time.Duration](option string, value, least, most T) error {
@@ -69,45 +69,49 @@ func checkDate(option string, at, now time.Time) error {
 		option, at.Format(time.RFC3339), maxHorizon/day)
 }
 
-func checkNames(t *farm.Task) error {
-	if t.Queue != "" {
-		if err := names.Name.Check("queue name", t.Queue); err != nil {
+func checkNames(task *farm.Task) error {
+	if task.Queue != "" {
+		if err := names.Name.Check("queue name", task.Queue); err != nil {
 			return err
 		}
 	}
-	if strings.Contains(t.ID, "/") { // it may contain the ID of its sender, which differs on a farm
+	// An ID with a slash may be derived from the ID of its sender. That ID has another form on a
+	// farm, so a check here would prove nothing.
+	if strings.Contains(task.ID, "/") {
 		return nil
 	}
-	return names.ID.Check("task ID", t.ID)
+	return names.ID.Check("task ID", task.ID)
 }
 
-func checkBackoff(t *farm.Task) error {
-	if t.Retries == 0 || t.Backoff < 0 { // the task never waits
-		return checkRange("BackoffMax", t.BackoffMax, 0, year)
+func checkBackoff(task *farm.Task) error {
+	if task.Retries == 0 || task.Backoff < 0 { // the task never waits between attempts
+		return checkRange("BackoffMax", task.BackoffMax, 0, year)
 	}
-	return cmp.Or(checkRange("Backoff", t.Backoff, 0, day), checkRange("BackoffMax", t.BackoffMax, 0, day))
+	return cmp.Or(checkRange("Backoff", task.Backoff, 0, day), checkRange("BackoffMax", task.BackoffMax, 0, day))
 }
 
 func checkUnique(u farm.Unique) error {
-	switch {
-	case u == farm.Unique{}:
+	if u == (farm.Unique{}) {
 		return nil
-	case u.For != 0 && u.While != "", !slices.Contains([]string{"", "queued", "running"}, u.While):
+	}
+	hasBoth := u.For != 0 && u.While != ""
+	isKnownWhile := slices.Contains([]string{"", "queued", "running"}, u.While)
+	if hasBoth || !isKnownWhile {
 		return errors.New("set either Unique.While to queued or running, or Unique.For to a positive duration")
 	}
 	return cmp.Or(checkRange("the length of Unique.Key", len(u.Key), 1, maxKeyBytes), checkRange("Unique.For", u.For, 0, year))
 }
 
-func checkCombinations(t *farm.Task) error {
+func checkCombinations(task *farm.Task) error {
 	switch {
-	case t.Within != 0 && !t.Deadline.IsZero():
+	case task.Within != 0 && !task.Deadline.IsZero():
 		return errors.New("set either Within or Deadline")
-	case t.Delay != 0 && !t.At.IsZero():
+	case task.Delay != 0 && !task.At.IsZero():
 		return errors.New("set either At or Delay")
-	case t.AfterWhen != "" && len(t.After) == 0:
+	case task.AfterWhen != "" && len(task.After) == 0:
 		return errors.New("AfterWhen needs at least one task in After")
-	case !slices.Contains([]string{"", "all", "any", "finished"}, t.AfterWhen):
-		return fmt.Errorf("AfterWhen: %q is unknown: use all, any or finished", t.AfterWhen)
+	case !slices.Contains([]string{"", "all", "any", "finished"}, task.AfterWhen):
+		return fmt.Errorf("AfterWhen: %q is unknown: use all, any or finished", task.AfterWhen)
 	}
 	return nil
 }

@@ -12,19 +12,22 @@ import (
 	"farm/internal/work/names"
 )
 
+// This file decides whether the nodes run programs and commands, and whether in a sandbox. An open
+// farm, which needs no token, runs neither. A secured farm runs what this system supports.
+
 // allowable lists the kinds that a secured farm runs besides cells.
 var allowable = []kinds.Name{kinds.Program, kinds.Command}
 
-// allow returns the variables with which the nodes run programs and commands, as far as the farm is
-// secured and this system can run them.
-func (c *Cluster) allow() (env []string, err error) {
+// chooseAllowedKinds returns the environment variables with which the nodes run programs and
+// commands. It also sets c.lacks and c.missingSandbox.
+func (c *Cluster) chooseAllowedKinds() (env []string, err error) {
 	if c.token == nil {
-		return nil, c.checkOpen()
+		return nil, c.checkOpenFarmOptions()
 	}
 	if !c.opt.NoSandbox {
-		c.missing = sandbox.Missing(allowable)
+		c.missingSandbox = sandbox.Missing(allowable)
 	}
-	grants, err := c.grants()
+	grants, err := c.parseGrants()
 	if err != nil {
 		return nil, err
 	}
@@ -37,11 +40,11 @@ func (c *Cluster) allow() (env []string, err error) {
 			allowed = append(allowed, kind.Plural())
 		}
 	}
-	if len(allowed) == 0 && len(grants) > 0 {
+	if len(allowed) == 0 && len(grants) > 0 { // the user wants programs or commands, but gets none
 		return nil, errors.Join(c.Lacks()...)
 	}
 	if len(allowed) == 0 {
-		c.missing = nil // nothing runs without the sandbox
+		c.missingSandbox = nil // it does not matter, because neither kind runs
 		return nil, nil
 	}
 	list := strings.Join(allowed, ",")
@@ -49,18 +52,19 @@ func (c *Cluster) allow() (env []string, err error) {
 	if c.opt.NoSandbox {
 		return append(env, "FARM_NODE_NO_SANDBOX=true"), nil
 	}
-	// Only this token may run work without the sandbox.
+	// The sandbox hides the farm's folder. If the system has no sandbox, only the farm's own token
+	// may run work.
 	owner := names.TokenID(names.FirstToken, c.token.Secret.Fingerprint())
 	env = append(env, "FARM_NODE_HIDE="+c.opt.Dir, "FARM_NODE_SANDBOX_OPTIONAL_FOR="+owner)
-	if c.plain() {
+	if c.runsWithoutSandbox() {
 		return env, nil
 	}
-	// Tells the nodes which kinds are already checked.
+	// checkKind has tried the sandbox for these kinds, so the nodes need not try it again.
 	return append(env, sandbox.CheckedVariable+"="+list), nil
 }
 
-// checkOpen returns an error for options that an open farm cannot follow.
-func (c *Cluster) checkOpen() error {
+// checkOpenFarmOptions returns an error for options that an open farm cannot follow.
+func (c *Cluster) checkOpenFarmOptions() error {
 	switch {
 	case len(c.opt.Grants) > 0:
 		return errors.New("an open farm runs no programs or commands, so it has no use for grants: remove --open or --grant")
@@ -70,18 +74,19 @@ func (c *Cluster) checkOpen() error {
 	return nil
 }
 
-// plain reports whether programs and commands run without the sandbox.
-func (c *Cluster) plain() bool { return c.opt.NoSandbox || c.missing != nil }
+// runsWithoutSandbox reports whether programs and commands run without the sandbox.
+func (c *Cluster) runsWithoutSandbox() bool { return c.opt.NoSandbox || c.missingSandbox != nil }
 
-// grants returns the valid grants of the farm.
-func (c *Cluster) grants() (sandbox.Grants, error) {
+// parseGrants parses ClusterOptions.Grants. It returns an error for grants that need a missing
+// sandbox, or that overlap the farm's folder.
+func (c *Cluster) parseGrants() (sandbox.Grants, error) {
 	grants, err := sandbox.ParseGrants(c.opt.Grants)
 	if err != nil {
 		return nil, err
 	}
-	if c.plain() {
+	if c.runsWithoutSandbox() {
 		if err := grants.CheckPlain(); err != nil {
-			return nil, errors.Join(c.missing, err)
+			return nil, errors.Join(c.missingSandbox, err)
 		}
 	}
 	return grants, grants.CheckApart([]string{c.opt.Dir})
@@ -90,14 +95,19 @@ func (c *Cluster) grants() (sandbox.Grants, error) {
 // checkKind returns the reason why the nodes cannot run a kind, or nil.
 func (c *Cluster) checkKind(kind kinds.Name) error {
 	check := sandbox.Check
-	if c.plain() {
+	if c.runsWithoutSandbox() {
 		check = sandbox.CheckPlain
 	}
-	if err := check(kind); err != nil || c.opt.WorkDir != "" {
+	if err := check(kind); err != nil {
 		return err
 	}
+	if c.opt.WorkDir != "" {
+		return nil
+	}
+	// The nodes will use the default work folder. If that is unusable, the advice names "farm dev",
+	// because most commands that start a farm have no --work-dir.
 	err := sandbox.MakeWorkRoot(sandbox.WorkRoot(""))
-	if unusable, ok := errors.AsType[*sandbox.WorkRootError](err); ok { // most commands that start a farm have no --work-dir
+	if unusable, ok := errors.AsType[*sandbox.WorkRootError](err); ok {
 		return fmt.Errorf(`%w: keep a farm running with "farm dev --work-dir FOLDER"`, unusable.Err)
 	}
 	return err
@@ -122,6 +132,6 @@ func (c *Cluster) LacksByKind() map[string]string {
 }
 
 // MissingSandbox returns the reason why this system has no sandbox, if the farm therefore runs
-// programs and commands without it. It then runs only those of Token. The result is nil with
-// ClusterOptions.NoSandbox.
-func (c *Cluster) MissingSandbox() error { return c.missing }
+// programs and commands without it. It then runs them only for the token that Cluster.Token
+// returns. The result is nil with ClusterOptions.NoSandbox.
+func (c *Cluster) MissingSandbox() error { return c.missingSandbox }

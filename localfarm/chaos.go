@@ -48,12 +48,12 @@ type chaosRun struct {
 // Chaos returns nil when all rounds and all calls of Load have succeeded. Otherwise it returns the
 // first error or the cause of ctx, and can leave one node down. The error is ErrNodes if the farm
 // has fewer than three nodes.
-func (c *Cluster) Chaos(ctx context.Context, o ChaosOptions) error {
-	if err := o.check(len(c.nodes)); err != nil {
+func (c *Cluster) Chaos(ctx context.Context, opts ChaosOptions) error {
+	if err := opts.check(len(c.nodes)); err != nil {
 		return err
 	}
-	if o.Logf == nil {
-		o.Logf = func(string, ...any) {}
+	if opts.Logf == nil {
+		opts.Logf = func(string, ...any) {}
 	}
 	client, err := c.Dial(ctx)
 	if err != nil {
@@ -63,21 +63,21 @@ func (c *Cluster) Chaos(ctx context.Context, o ChaosOptions) error {
 
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	r := &chaosRun{ChaosOptions: o, cluster: c, client: client}
-	if len(o.Worker) > 0 {
-		r.worker = &workerProcess{cluster: c, args: o.Worker, fail: fail}
-		if err := r.worker.start(ctx); err != nil {
+	run := &chaosRun{ChaosOptions: opts, cluster: c, client: client}
+	if len(opts.Worker) > 0 {
+		run.worker = &workerProcess{cluster: c, args: opts.Worker, fail: fail}
+		if err := run.worker.start(ctx); err != nil {
 			return err
 		}
-		defer r.worker.kill()
+		defer run.worker.kill()
 	}
-	if o.Load != nil {
-		r.load = startLoad(ctx, o.Load, fail)
+	if opts.Load != nil {
+		run.load = startLoad(ctx, opts.Load, fail)
 	}
-	if err := r.runRounds(ctx); err != nil {
+	if err := run.runRounds(ctx); err != nil {
 		fail(err)
 	}
-	r.load.finish()
+	run.load.finish()
 	return context.Cause(ctx)
 }
 
@@ -93,6 +93,8 @@ func (o ChaosOptions) check(nodes int) error {
 	return nil
 }
 
+// runRounds runs the rounds of Chaos. Each round crashes the worker, waits until the load makes
+// progress, kills a node, and restarts that node.
 func (r *chaosRun) runRounds(ctx context.Context) error {
 	lastKill := time.Now()
 	for round := 0; r.Rounds == 0 || round < r.Rounds; round++ {
@@ -105,12 +107,13 @@ func (r *chaosRun) runRounds(ctx context.Context) error {
 		if err := r.load.awaitProgress(ctx); err != nil {
 			return err
 		}
-		victim, err := r.killNode(ctx, round%2 == 0) // even rounds kill the leader
+		wantsLeader := round%2 == 0
+		victim, err := r.killNode(ctx, wantsLeader)
 		if err != nil {
 			return err
 		}
 		lastKill = time.Now()
-		if err := r.reviveNode(ctx, victim); err != nil {
+		if err := r.restartNode(ctx, victim); err != nil {
 			return err
 		}
 	}

@@ -16,10 +16,11 @@ const (
 	loadTimeout = 2 * time.Minute
 )
 
-// load calls ChaosOptions.Load until finish. A nil load does nothing.
+// load calls ChaosOptions.Load from several goroutines, until finish is called. A nil load does
+// nothing.
 type load struct {
 	callers   sync.WaitGroup
-	begun     atomic.Int64
+	started   atomic.Int64
 	succeeded atomic.Int64
 	finishing atomic.Bool
 }
@@ -37,13 +38,15 @@ func startLoad(ctx context.Context, work func(context.Context, int) error, fail 
 	return l
 }
 
+// call calls work once with the next number, and passes a failure to fail.
 func (l *load) call(ctx context.Context, work func(context.Context, int) error, fail func(error)) {
 	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
-	n := int(l.begun.Add(1) - 1)
+	n := int(l.started.Add(1) - 1)
 	returned := false
 	defer func() {
-		if !returned { // t.Fatal ends the goroutine, and the next kill would wait for ever
+		// A t.Fatal in work ends the goroutine. Without an error, awaitProgress could wait for ever.
+		if !returned {
 			fail(fmt.Errorf("call %d of Load has not returned", n))
 		}
 	}()
@@ -63,7 +66,7 @@ func (l *load) awaitProgress(ctx context.Context) error {
 	if l == nil {
 		return nil
 	}
-	earlier := l.begun.Load()
+	earlier := l.started.Load()
 	for l.succeeded.Load() <= earlier { // more successes than earlier calls: a later call has succeeded
 		if err := sleep(ctx, pollInterval); err != nil {
 			return err

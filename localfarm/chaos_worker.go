@@ -19,6 +19,7 @@ type workerProcess struct {
 	args    []string
 	fail    func(error) // is called if the program ends by itself
 
+	// These fields belong to the newest process.
 	pid    int
 	cancel context.CancelFunc
 	exited chan struct{}
@@ -31,7 +32,7 @@ func (w *workerProcess) start(ctx context.Context) error {
 	cmd.Env = append(os.Environ(),
 		"FARM_ADDR="+strings.Join(w.cluster.Addrs(), ","),
 		credential.TokenVariable+"="+w.cluster.Token(),
-		credential.FileVariable+"=")
+		credential.FileVariable+"=") // hide a token file that this process has inherited
 	cmd.Stdout, cmd.Stderr = os.Stderr, os.Stderr
 	cmd.SysProcAttr = process.ChildAttr()
 	// The whole process group dies, because the program can be a script that starts the real
@@ -78,12 +79,13 @@ func (r *chaosRun) crashWorker(ctx context.Context) error {
 func (r *chaosRun) awaitBusyWorker(ctx context.Context) error {
 	begun := time.Now()
 	for time.Since(begun) < loadTimeout {
-		s, err := r.client.Status(ctx)
+		status, err := r.client.Status(ctx)
 		if err != nil {
 			return err
 		}
-		for _, w := range s.Workers {
-			if w.Node == "" && w.State == "ready" && w.Assigned > 0 {
+		for _, w := range status.Workers {
+			isOutsideNodes := w.Node == ""
+			if isOutsideNodes && w.State == "ready" && w.Assigned > 0 {
 				return nil
 			}
 		}

@@ -18,6 +18,9 @@ import (
 	"farm/internal/base/net/ports"
 )
 
+// This file manages the folder of a farm, whose files doc.go lists: it prepares the folder, chooses
+// and stores the ports of the nodes, and lets other processes attach to the running farm.
+
 // Errors of Start and Attach.
 var (
 	// ErrInUse is returned if another process runs a farm in the folder.
@@ -37,14 +40,17 @@ type NodeAddresses struct {
 	API  string `json:"api"`
 }
 
-// The first farm on a machine gets two ports for each node, from firstPort on. Other farms
-// get random ports.
+// The first farm on a machine gets two ports for each node, from firstPort on. Other farms try up
+// to portTries random ranges of ports.
 const (
-	firstPort    = 7400
-	portTries    = 100
-	maxNodes     = 9
-	pollInterval = 10 * time.Millisecond
+	firstPort = 7400
+	portTries = 100
 )
+
+const maxNodes = 9
+
+// pollInterval is the pause between two checks of a condition for which this package waits.
+const pollInterval = 10 * time.Millisecond
 
 // prepareFolder checks that a farm replaces no foreign files in dir, and keeps the folder out of
 // repositories.
@@ -62,14 +68,16 @@ func prepareFolder(dir string) error {
 	return os.WriteFile(filepath.Join(dir, ".gitignore"), []byte("*\n"), 0o600)
 }
 
-// ownNames matches the entries that a farm creates in its folder.
-var ownNames = sync.OnceValue(func() *regexp.Regexp {
+// farmEntries matches the entries that a farm creates in its folder.
+var farmEntries = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^(\.gitignore|lock|users|secret|running|(nodes|cluster)\.json|n\d(\.log(\.1)?)?)$`)
 })
 
-// keepOwner gives the files that root has written to the owner of the folder.
-func keepOwner(dir string) error { return disk.OwnerOf(dir).Give(dir, ownNames().MatchString) }
+// restoreOwner gives the farm's files that belong to root to the owner of the folder. So that owner
+// can still use the farm after a run with sudo.
+func restoreOwner(dir string) error { return disk.OwnerOf(dir).Give(dir, farmEntries().MatchString) }
 
+// sleep waits for d. If ctx ends first, it returns the cause.
 func sleep(ctx context.Context, d time.Duration) error {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -90,8 +98,8 @@ type Attachment struct {
 	LacksByKind map[string]string
 	// Gated reports whether the farm was started with ClusterOptions.BeforeWork.
 	Gated bool
-	Host  string // name of the machine that runs the farm; empty if it is unknown
-	users *os.File
+	Host  string   // name of the machine that runs the farm; empty if it is unknown
+	users *os.File // the shared lock on the file "users", for which Cluster.WaitUnused waits
 }
 
 // Release ends the use of the farm.
@@ -100,64 +108,72 @@ func (a *Attachment) Release() { datafolder.Unlock(a.users) }
 // Attach returns access to the farm that another process runs in dir. If the farm is
 // starting, Attach waits. It returns ErrNotRunning if there is none.
 func Attach(ctx context.Context, dir string) (*Attachment, error) {
-	r, users, err := datafolder.Attach(ctx, dir)
+	running, users, err := datafolder.Attach(ctx, dir)
 	if err != nil {
 		return nil, err
 	}
-	return &Attachment{Addrs: r.Addrs, HTTP: r.HTTP, LacksByKind: r.Lacks, Gated: r.Gated, Host: r.Host, users: users}, nil
+	return &Attachment{Addrs: running.Addrs, HTTP: running.HTTP, LacksByKind: running.Lacks, Gated: running.Gated, Host: running.Host, users: users}, nil
 }
 
-// loadNodes returns the nodes of the folder and reserves their ports. The first call
-// chooses the nodes, with ports from base on if these are free.
-func loadNodes(dir string, n, base int, anyPorts bool, claim *ports.Claim) ([]NodeAddresses, error) {
+// loadNodes returns the nodes of the folder and reserves their ports. For a new folder, it chooses
+// and stores the nodes, with ports from basePort on if these are free. count and anyPorts are
+// ClusterOptions.Nodes and ClusterOptions.AnyPorts.
+func loadNodes(dir string, count, basePort int, anyPorts bool, claim *ports.Claim) ([]NodeAddresses, error) {
 	path := filepath.Join(dir, "nodes.json")
-	var list []NodeAddresses
-	err := readJSON(path, &list)
+	var nodes []NodeAddresses
+	err := readJSON(path, &nodes)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		list, err := chooseNodes(n, base, claim)
+		nodes, err := chooseNodes(count, basePort, claim)
 		if err != nil {
 			return nil, err
 		}
-		return list, writeJSON(path, list)
+		return nodes, writeJSON(path, nodes)
 	case err != nil:
 		return nil, fmt.Errorf("%s: %w", path, err)
-	case n != 0 && len(list) != n:
-		return nil, fmt.Errorf("%w: %s has %d nodes, not %d", ErrNodes, dir, len(list), n)
+	case count != 0 && len(nodes) != count:
+		return nil, fmt.Errorf("%w: %s has %d nodes, not %d", ErrNodes, dir, len(nodes), count)
 	}
 	// Reserve returns an address that is taken, or "".
-	switch taken := claim.Reserve(addrsOf(list)...); {
+	switch taken := claim.Reserve(addrsOf(nodes)...); {
 	case taken == "":
-		return list, nil
-	case anyPorts:
-		return chooseNodes(len(list), base, claim)
+		return nodes, nil
+	case anyPorts: // the other ports are only for this run, so they are not stored
+		return chooseNodes(len(nodes), basePort, claim)
 	default:
 		return nil, fmt.Errorf("%w: %s; stop the program that uses it, or change the ports in %s", ErrPort, taken, path)
 	}
 }
 
-func addrsOf(list []NodeAddresses) (addrs []string) {
-	for _, node := range list {
+func addrsOf(nodes []NodeAddresses) (addrs []string) {
+	for _, node := range nodes {
 		addrs = append(addrs, node.Raft, node.API)
 	}
 	return addrs
 }
 
-// randomBase returns a first port for a farm that cannot have the usual one.
+// randomBase returns a first port for a farm that cannot have the usual one. It leaves room for the
+// ports of maxNodes nodes.
 func randomBase() int { return ports.Low + 2*rand.N((ports.High-ports.Low)/2-maxNodes) }
 
-func chooseNodes(n, base int, claim *ports.Claim) ([]NodeAddresses, error) {
+// chooseNodes returns new nodes, and reserves consecutive ports for them. It tries the ports from
+// basePort on first, and then random ones.
+func chooseNodes(count, basePort int, claim *ports.Claim) ([]NodeAddresses, error) {
 	for range portTries {
-		list := make([]NodeAddresses, n)
-		for i := range list {
-			list[i] = NodeAddresses{ID: fmt.Sprintf("n%d", i+1), Raft: fmt.Sprintf("127.0.0.1:%d", base+2*i), API: fmt.Sprintf("127.0.0.1:%d", base+2*i+1)}
+		nodes := make([]NodeAddresses, count)
+		for i := range nodes {
+			nodes[i] = NodeAddresses{
+				ID:   fmt.Sprintf("n%d", i+1),
+				Raft: fmt.Sprintf("127.0.0.1:%d", basePort+2*i),
+				API:  fmt.Sprintf("127.0.0.1:%d", basePort+2*i+1),
+			}
 		}
-		if claim.Reserve(addrsOf(list)...) == "" { // no address is taken
-			return list, nil
+		if claim.Reserve(addrsOf(nodes)...) == "" { // no address is taken
+			return nodes, nil
 		}
-		base = randomBase()
+		basePort = randomBase()
 	}
-	return nil, fmt.Errorf("%w: there are no %d free ports between %d and %d", ErrPort, 2*n, ports.Low, ports.High)
+	return nil, fmt.Errorf("%w: there are no %d free ports between %d and %d", ErrPort, 2*count, ports.Low, ports.High)
 }
 
 func readJSON(path string, v any) error {

@@ -29,14 +29,21 @@ import (
 	"farm/tasks"
 )
 
+// This file has the life of a Cluster. Start locks the folder (openFolder), starts a process for
+// each node (startProcess), and waits until the nodes and their workers are ready (awaitServing,
+// awaitWorkers). A goroutine watches each process (waitProcess). The methods that follow give
+// access to the farm, and stop or restart single nodes. Stop ends the whole farm.
+
 // Limits of time and size.
 const (
 	// StartTimeout limits the start of a farm and the restart of a node.
 	StartTimeout = 30 * time.Second
 	// StopTimeout is the time that nodes have to stop before they are killed.
 	StopTimeout = 15 * time.Second
-	// maxLog is the size of a log in bytes from which the next start renames it.
-	maxLog = 16 << 20
+	// defaultNodes is the number of nodes of a new farm without ClusterOptions.Nodes.
+	defaultNodes = 3
+	// maxLogBytes is the size of a log in bytes from which the next start renames it.
+	maxLogBytes = 16 << 20
 	// tailBytes and tailLines limit the part of a log that an error contains.
 	tailBytes, tailLines = 4 << 10, 8
 	// checkTimeout limits one health check of a node that starts.
@@ -77,35 +84,35 @@ type ClusterOptions struct {
 	// Its error ends the start.
 	BeforeWork func(context.Context, *tasks.Client) error
 	// OnExit, if set, is called in a new goroutine when a node of the started farm ends
-	// unexpectedly. The error contains the exit status and the end of the log. After exit status
-	// 73, a restart would fail again.
+	// unexpectedly. The error contains the exit status and the end of the log. Exit status 73
+	// means a bug in the scheduler, after which a restart would fail again.
 	OnExit func(i int, err error)
 }
 
 // Cluster is a running local farm. Its methods are safe for concurrent use. Node numbers
 // begin at 0.
 type Cluster struct {
-	opt      ClusterOptions
-	lock     *os.File
-	nodes    []NodeAddresses
-	http     []string // HTTP address of each node
-	ports    ports.Claim
-	newPorts bool          // this start has chosen the ports in nodes.json
-	grace    time.Duration // StopTimeout, except in tests
+	opt         ClusterOptions
+	folderLock  *os.File
+	nodes       []NodeAddresses
+	httpAddrs   []string // HTTP address of each node
+	portClaim   ports.Claim
+	hasNewPorts bool          // this start has chosen the ports in nodes.json
+	stopGrace   time.Duration // StopTimeout, except in tests
 
-	token    *credential.Token    // nil in an open farm
-	allowed  []string             // environment variables of the nodes for programs and commands
-	lacks    map[kinds.Name]error // why the farm cannot run a kind
-	missing  error                // why this system has no sandbox, or nil
-	withdraw func()               // ends the announcement of the token; can be nil
+	token          *credential.Token    // nil in an open farm
+	allowEnv       []string             // environment variables of the nodes for programs and commands
+	lacks          map[kinds.Name]error // why the farm cannot run a kind
+	missingSandbox error                // why this system has no sandbox, or nil
+	withdrawToken  func()               // hides the token from other programs again; can be nil
 
-	writing sync.Mutex // guards cluster.json
+	readyFileMu sync.Mutex // guards cluster.json
 
 	mu        sync.Mutex
-	users     *os.File // the lock on the file users, after WaitUnused
-	procs     []*nodeProcess
+	usersLock *os.File       // the lock on the file "users", after WaitUnused
+	procs     []*nodeProcess // the newest process of each node; nil before its first start
 	stopped   bool
-	failStart context.CancelCauseFunc // nil after a successful start
+	failStart context.CancelCauseFunc // aborts the start when a node ends; nil after a successful start
 }
 
 // nodeProcess is one process of a node. A restarted node has a new one.
@@ -113,50 +120,52 @@ type nodeProcess struct {
 	cmd      *exec.Cmd
 	exited   chan struct{}
 	err      error       // exit status; valid after exited is closed
-	served   atomic.Bool // awaitServing has seen the node ready
+	wasReady atomic.Bool // awaitServing has seen the node ready
 	stopping bool        // the node was told to stop; guarded by Cluster.mu
 }
 
 // Start starts a farm. It returns when all nodes are ready, one is the leader, and all
 // workers have connected with it. If the start fails, it stops all nodes and returns an
 // error with the end of a log. Errors are ErrInUse, ErrNodes and ErrPort, among others.
-func Start(ctx context.Context, o ClusterOptions) (*Cluster, error) {
+func Start(ctx context.Context, opts ClusterOptions) (*Cluster, error) {
 	ctx, cancel := context.WithTimeout(ctx, StartTimeout)
 	defer cancel()
-	o.Binaries = slices.Clone(o.Binaries) // Upgrade changes it
-	base := firstPort
+	opts.Binaries = slices.Clone(opts.Binaries) // Upgrade changes it
+	basePort := firstPort
 	for try := 1; ; try++ {
-		c := &Cluster{opt: o, grace: StopTimeout}
-		if err := c.openFolder(base); err != nil {
+		c := &Cluster{opt: opts, stopGrace: StopTimeout}
+		if err := c.openFolder(basePort); err != nil {
 			return nil, err
 		}
 		err := c.startOnce(ctx)
 		if err == nil {
 			return c, nil
 		}
-		lost := c.lostPort(try == 1) // another process may have taken a port
-		if lost && c.newPorts {      // no client knows them yet, so the next start chooses others
+		// If another process has taken a port, try again.
+		portLost := c.mayHaveLostPort(try == 1)
+		if portLost && c.hasNewPorts { // no client knows the ports yet, so choose others
 			err = errors.Join(err, os.Remove(c.path("nodes.json")))
 		}
 		err = errors.Join(err, c.Stop())
-		if !lost || try == startTries || ctx.Err() != nil {
+		if !portLost || try == startTries || ctx.Err() != nil {
 			return nil, err
 		}
-		base = randomBase() // the other farm may start again too
+		basePort = randomBase() // a farm that competes for the ports may try again too
 	}
 }
 
 // startOnce starts the nodes, and fails as soon as one of them ends. The others may be waiting for
 // it.
 func (c *Cluster) startOnce(ctx context.Context) error {
-	running, fail := context.WithCancelCause(ctx)
+	startCtx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	c.failStart = fail
-	err := c.startAll(running)
+	err := c.startAll(startCtx)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if running.Err() != nil && ctx.Err() == nil {
-		return context.Cause(running)
+	nodeHasEnded := startCtx.Err() != nil && ctx.Err() == nil
+	if nodeHasEnded {
+		return context.Cause(startCtx)
 	}
 	if err == nil {
 		c.failStart = nil
@@ -167,33 +176,39 @@ func (c *Cluster) startOnce(ctx context.Context) error {
 // startTries limits the starts of a farm whose ports keep being taken.
 const startTries = 3
 
-// lostPort reports whether a node may have ended because another process had its port. first means
-// the first try of this start. A reservation of ports does not bind other users of the machine,
-// whose farms prefer the same ports. Their farm can have failed too and freed the port. So at the
-// first start of a new farm, any ended node counts, even if its ports are free again.
-func (c *Cluster) lostPort(first bool) bool {
+// mayHaveLostPort reports whether a node may have ended because another process had its port. A
+// reservation of ports does not bind other users of the machine, whose farms prefer the same ports.
+// Such a farm can have failed too and freed the port. So in the first try of a new farm, any ended
+// node counts, even if its ports are free again.
+func (c *Cluster) mayHaveLostPort(isFirstTry bool) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for i, p := range c.procs {
 		if p == nil || !p.hasExited() {
 			continue
 		}
-		if first && c.newPorts || !ports.IsFree(c.nodes[i].API) || !ports.IsFree(c.nodes[i].Raft) || !ports.IsFree(c.http[i]) {
+		if isFirstTry && c.hasNewPorts {
+			return true
+		}
+		if !ports.IsFree(c.nodes[i].API) || !ports.IsFree(c.nodes[i].Raft) || !ports.IsFree(c.httpAddrs[i]) {
 			return true
 		}
 	}
 	return false
 }
 
-func (c *Cluster) openFolder(base int) error {
+// openFolder fills in the defaults of the options, locks the folder, and loads or chooses the
+// nodes. New nodes get the ports from basePort on, if these are free.
+func (c *Cluster) openFolder(basePort int) error {
 	var err error
 	if c.opt.Nodes < 0 || c.opt.Nodes > maxNodes {
 		return fmt.Errorf("%w: it can have 1 to %d nodes, not %d", ErrNodes, maxNodes, c.opt.Nodes)
 	}
 	if c.opt.Binary == "" {
-		// A test that lacks Binary starts itself as each node, and each of these would start three
-		// more.
-		if len(os.Args) > 2 && os.Args[1] == "node" && os.Args[2] == "--data" {
+		// A test that lacks Binary starts itself as each node. Each of these processes would run
+		// the test again, and start three more.
+		wasStartedAsNode := len(os.Args) > 2 && os.Args[1] == "node" && os.Args[2] == "--data"
+		if wasStartedAsNode {
 			return errors.New("this program cannot be a node: set ClusterOptions.Binary to the farm command")
 		}
 		if c.opt.Binary, err = os.Executable(); err != nil {
@@ -209,18 +224,18 @@ func (c *Cluster) openFolder(base int) error {
 	if err := prepareFolder(c.opt.Dir); err != nil {
 		return err
 	}
-	if c.lock, err = datafolder.Lock(c.path("lock"), disk.ExclusiveLock); err != nil {
+	if c.folderLock, err = datafolder.Lock(c.path("lock"), disk.ExclusiveLock); err != nil {
 		return fmt.Errorf("%s: %w", c.opt.Dir, err)
 	}
 	os.Remove(c.path("cluster.json")) // left by a farm that was killed
 	_, err = os.Stat(c.path("nodes.json"))
-	c.newPorts = err != nil
-	if c.opt.Nodes == 0 && c.newPorts {
-		c.opt.Nodes = 3
+	c.hasNewPorts = err != nil
+	if c.opt.Nodes == 0 && c.hasNewPorts {
+		c.opt.Nodes = defaultNodes
 	}
-	if c.nodes, err = loadNodes(c.opt.Dir, c.opt.Nodes, base, c.opt.AnyPorts, &c.ports); err != nil {
-		err = errors.Join(err, keepOwner(c.opt.Dir))
-		datafolder.Unlock(c.lock)
+	if c.nodes, err = loadNodes(c.opt.Dir, c.opt.Nodes, basePort, c.opt.AnyPorts, &c.portClaim); err != nil {
+		err = errors.Join(err, restoreOwner(c.opt.Dir))
+		datafolder.Unlock(c.folderLock)
 	}
 	c.procs = make([]*nodeProcess, len(c.nodes))
 	return err
@@ -228,6 +243,7 @@ func (c *Cluster) openFolder(base int) error {
 
 func (c *Cluster) path(name string) string { return filepath.Join(c.opt.Dir, name) }
 
+// startAll starts all nodes, waits until they and their workers are ready, and writes cluster.json.
 func (c *Cluster) startAll(ctx context.Context) (err error) {
 	if err := c.chooseHTTP(); err != nil {
 		return err
@@ -235,13 +251,13 @@ func (c *Cluster) startAll(ctx context.Context) (err error) {
 	if c.token, err = credential.LocalSecret(c.opt.Dir, c.opt.Open); err != nil {
 		return err
 	}
-	if c.allowed, err = c.allow(); err != nil {
+	if c.allowEnv, err = c.chooseAllowedKinds(); err != nil {
 		return err
 	}
 	if c.token != nil {
-		c.withdraw = credential.Announce(*c.token, c.opt.Dir, c.Addrs())
+		c.withdrawToken = credential.Announce(*c.token, c.opt.Dir, c.Addrs())
 	}
-	var g *gate
+	var g *gate // holds back the workers until BeforeWork has returned
 	if c.opt.BeforeWork != nil {
 		if g, err = newGate(); err != nil {
 			return err
@@ -261,30 +277,59 @@ func (c *Cluster) startAll(ctx context.Context) (err error) {
 	if err := c.awaitWorkers(ctx, g); err != nil {
 		return err
 	}
-	return c.writeReady()
+	return c.writeReadyFile()
 }
 
-// writeReady writes cluster.json, from which other processes learn that the farm is ready.
-func (c *Cluster) writeReady() error {
-	c.writing.Lock() // several nodes can restart at the same time
-	defer c.writing.Unlock()
-	r := datafolder.Running{Addrs: c.Addrs(), HTTP: c.http, Lacks: c.LacksByKind(), Gated: c.opt.BeforeWork != nil}
-	r.Host, _ = os.Hostname() // only a message needs it
+// writeReadyFile writes cluster.json, from which other processes learn that the farm is ready.
+func (c *Cluster) writeReadyFile() error {
+	c.readyFileMu.Lock() // several nodes can restart at the same time
+	defer c.readyFileMu.Unlock()
+	running := datafolder.Running{Addrs: c.Addrs(), HTTP: c.httpAddrs, Lacks: c.LacksByKind(), Gated: c.opt.BeforeWork != nil}
+	running.Host, _ = os.Hostname() // the name appears only in a message, so it can be missing
 	for i := range c.nodes {
-		r.PIDs = append(r.PIDs, c.PID(i))
+		running.PIDs = append(running.PIDs, c.PID(i))
 	}
-	return writeJSON(c.path("cluster.json"), r)
+	return writeJSON(c.path("cluster.json"), running)
 }
 
-// startProcess starts the process of node i. g can be nil.
+// startProcess starts the process of node i. Unless g is nil, the node admits no worker until that
+// gate opens.
 func (c *Cluster) startProcess(i int, g *gate) error {
-	n := c.nodes[i]
-	log, err := openLog(c.LogPath(i))
+	logFile, err := openLog(c.LogPath(i))
 	if err != nil {
 		return err
 	}
-	defer log.Close()
-	args := []string{"node", "--data", c.path(n.ID), "--id", n.ID, "--listen", n.API, "--raft", n.Raft, "--bootstrap-expect", strconv.Itoa(len(c.nodes))}
+	defer logFile.Close()
+	cmd := c.nodeCommand(i)
+	cmd.Stdout, cmd.Stderr = logFile, logFile
+	g.attach(cmd)
+	// The node gets its own process group, so that Ctrl-C in a terminal reaches only the
+	// process that runs the farm. The kernel kills the node when that process ends. (The
+	// kernel sends the signal when the thread ends that started the node. Go does not end
+	// its threads.)
+	cmd.SysProcAttr = process.ChildAttr()
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.stopped {
+		return errStopped
+	}
+	if p := c.procs[i]; p != nil && !p.hasExited() {
+		return fmt.Errorf("node %s is already running", c.nodes[i].ID)
+	}
+	if err := process.InheritTimerSlack(process.NodeTimerSlack, cmd.Start); err != nil {
+		return err
+	}
+	p := &nodeProcess{cmd: cmd, exited: make(chan struct{})}
+	c.procs[i] = p
+	go c.waitProcess(i, p)
+	return nil
+}
+
+// nodeCommand returns the command that runs node i, with its arguments and environment.
+func (c *Cluster) nodeCommand(i int) *exec.Cmd {
+	node := c.nodes[i]
+	args := []string{"node", "--data", c.path(node.ID), "--id", node.ID, "--listen", node.API, "--raft", node.Raft, "--bootstrap-expect", strconv.Itoa(len(c.nodes))}
 	if len(c.nodes) > 1 {
 		args = append(args, "--join", strings.Join(c.Addrs(), ","))
 	}
@@ -301,42 +346,25 @@ func (c *Cluster) startProcess(i int, g *gate) error {
 		args = append(args, c.opt.NodeArgs(i)...)
 	}
 	cmd := exec.Command(c.binary(i), append(args, c.opt.Args...)...)
-	cmd.Env = slices.Concat(os.Environ(), []string{"FARM_NODE_HTTP=" + c.http[i]}, c.allowed, c.opt.Env)
+	cmd.Env = slices.Concat(os.Environ(), []string{"FARM_NODE_HTTP=" + c.httpAddrs[i]}, c.allowEnv, c.opt.Env)
 	if c.token == nil {
-		cmd.Env = append(cmd.Env, "FARM_NODE_OPEN=true") // a node of an earlier release would refuse the flag
+		// This is a variable, because a node of an earlier release would refuse the flag --open.
+		cmd.Env = append(cmd.Env, "FARM_NODE_OPEN=true")
 	}
-	cmd.Stdout, cmd.Stderr = log, log
-	g.add(cmd)
-	// The node gets its own process group, so that Ctrl-C in a terminal reaches only the
-	// process that runs the farm. The kernel kills the node when that process ends. (The
-	// kernel sends the signal when the thread ends that started the node. Go does not end
-	// its threads.)
-	cmd.SysProcAttr = process.ChildAttr()
-
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.stopped {
-		return errStopped
-	}
-	if p := c.procs[i]; p != nil && !p.hasExited() {
-		return fmt.Errorf("node %s is already running", n.ID)
-	}
-	if err := process.InheritTimerSlack(process.NodeTimerSlack, cmd.Start); err != nil {
-		return err
-	}
-	p := &nodeProcess{cmd: cmd, exited: make(chan struct{})}
-	c.procs[i] = p
-	go c.waitProcess(i, p)
-	return nil
+	return cmd
 }
 
+// waitProcess waits for the end of a process of node i. An unexpected end fails a start in
+// progress, and otherwise goes to ClusterOptions.OnExit.
 func (c *Cluster) waitProcess(i int, p *nodeProcess) {
 	p.err = p.cmd.Wait()
 	close(p.exited)
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if p.stopping { // the end was expected
+		return
+	}
 	switch {
-	case p.stopping: // the end was expected
 	case c.failStart != nil:
 		c.failStart(c.exitError(i, p))
 	case c.opt.OnExit != nil:
@@ -353,6 +381,7 @@ func (p *nodeProcess) hasExited() bool {
 	}
 }
 
+// exitError describes why a process of node i has ended.
 func (c *Cluster) exitError(i int, p *nodeProcess) error {
 	if p.cmd.ProcessState.ExitCode() == problem.BugExitCode {
 		remedy := fmt.Sprintf(`a restart would fail again: save the stopped farm with "farm backup --data %s farm.backup", `+
@@ -378,25 +407,27 @@ func (c *Cluster) awaitServing(ctx context.Context, i int) error {
 	}
 	defer conn.Close()
 	health := healthpb.NewHealthClient(conn)
-	p := c.process(i)
+	proc := c.process(i)
 	for {
-		conn.ResetConnectBackoff() // the node will listen soon
-		check, cancel := context.WithTimeout(ctx, checkTimeout)
-		r, err := health.Check(check, &healthpb.HealthCheckRequest{})
+		conn.ResetConnectBackoff() // the node will listen soon, so connect again without a delay
+		checkCtx, cancel := context.WithTimeout(ctx, checkTimeout)
+		resp, err := health.Check(checkCtx, &healthpb.HealthCheckRequest{})
 		cancel()
-		if err == nil && r.Status == healthpb.HealthCheckResponse_SERVING {
-			p.served.Store(true)
+		if err == nil && resp.Status == healthpb.HealthCheckResponse_SERVING {
+			proc.wasReady.Store(true)
 			return nil
 		}
 		if status.Code(err) == codes.Unauthenticated && c.token == nil {
-			p.served.Store(true)
-			return nil // "farm secure" has closed the running farm, and the node knows it
+			// The farm was started open, and "farm secure" has secured it since. The refusal shows
+			// that the node has read that state.
+			proc.wasReady.Store(true)
+			return nil
 		}
 		if status.Code(err) == codes.Unauthenticated {
 			return fmt.Errorf("%w: the farm refuses the token in %s: remove that file", tasks.ErrDenied, credential.SecretPath(c.opt.Dir))
 		}
-		if p.hasExited() {
-			return c.exitError(i, p)
+		if proc.hasExited() {
+			return c.exitError(i, proc)
 		}
 		if sleep(ctx, pollInterval) != nil {
 			return fmt.Errorf("node %s is not ready: %w%s", c.nodes[i].ID, context.Cause(ctx), c.logTail(i))
@@ -416,21 +447,22 @@ func (c *Cluster) awaitWorkers(ctx context.Context, g *gate) error {
 		return err
 	}
 	for {
-		s, err := client.Status(ctx)
+		farmStatus, err := client.Status(ctx)
 		if err != nil {
 			return fmt.Errorf("no leader: %w%s", err, c.logTail(0))
 		}
-		there := 0
-		for _, w := range s.Workers {
+		ready := 0
+		for _, w := range farmStatus.Workers {
 			if w.State == "ready" {
-				there++
+				ready++
 			}
 		}
-		if s.Leader != "" && (there >= len(c.nodes) || slices.Contains(c.opt.Args, "--no-work")) {
+		hasAllWorkers := ready >= len(c.nodes) || slices.Contains(c.opt.Args, "--no-work")
+		if farmStatus.Leader != "" && hasAllWorkers {
 			return nil
 		}
 		if sleep(ctx, pollInterval) != nil {
-			return fmt.Errorf("%d of %d workers are ready: %w%s", there, len(c.nodes), context.Cause(ctx), c.logTail(0))
+			return fmt.Errorf("%d of %d workers are ready: %w%s", ready, len(c.nodes), context.Cause(ctx), c.logTail(0))
 		}
 	}
 }
@@ -440,11 +472,11 @@ func (c *Cluster) Nodes() []NodeAddresses { return append([]NodeAddresses(nil), 
 
 // Addrs returns the addresses of the nodes for clients.
 func (c *Cluster) Addrs() []string {
-	out := make([]string, len(c.nodes))
+	addrs := make([]string, len(c.nodes))
 	for i, n := range c.nodes {
-		out[i] = n.API
+		addrs[i] = n.API
 	}
-	return out
+	return addrs
 }
 
 // Token returns a token with all rights, or "" if the farm is open.
@@ -493,7 +525,7 @@ func (c *Cluster) stopNode(i int, sig syscall.Signal) error {
 	if err := p.signal(sig); err != nil {
 		return err
 	}
-	return p.waitExit(c.grace)
+	return p.waitExit(c.stopGrace)
 }
 
 // waitExit waits until a process that was told to stop has ended. It kills the process
@@ -502,14 +534,17 @@ func (p *nodeProcess) waitExit(grace time.Duration) error {
 	return p.waitExitWhile(grace, func() bool { return false })
 }
 
-// waitExitWhile is like waitExit, but grants the grace again as often as the process is still busy
-// at its end.
+// waitExitWhile is like waitExit, but waits for another period of grace each time that isBusy
+// reports true at the end of a period.
 func (p *nodeProcess) waitExitWhile(grace time.Duration, isBusy func() bool) error {
-	for waits := true; waits; waits = isBusy() {
+	for {
 		select {
 		case <-p.exited:
 			return nil
 		case <-time.After(grace):
+		}
+		if !isBusy() {
+			break
 		}
 	}
 	if err := p.signal(syscall.SIGKILL); err != nil {
@@ -537,7 +572,7 @@ func (c *Cluster) Restart(ctx context.Context, i int) error {
 	if err := c.awaitServing(ctx, i); err != nil {
 		return err
 	}
-	return c.writeReady()
+	return c.writeReadyFile()
 }
 
 // Upgrade restarts node i with another farm command. Later restarts use the same command.
@@ -578,7 +613,7 @@ func (c *Cluster) WaitUnused(ctx context.Context) error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.users = f
+	c.usersLock = f
 	return nil
 }
 
@@ -613,19 +648,19 @@ func (c *Cluster) Stop() error {
 		})
 	}
 	wg.Wait()
-	if c.withdraw != nil {
-		c.withdraw()
+	if c.withdrawToken != nil {
+		c.withdrawToken()
 	}
-	c.ports.Release()
-	owned := keepOwner(c.opt.Dir)
-	datafolder.Unlock(c.lock)
-	datafolder.Unlock(c.users)
-	return errors.Join(errors.Join(errs...), owned)
+	c.portClaim.Release()
+	ownerErr := restoreOwner(c.opt.Dir)
+	datafolder.Unlock(c.folderLock)
+	datafolder.Unlock(c.usersLock)
+	return errors.Join(errors.Join(errs...), ownerErr)
 }
 
 // openLog opens the log of a node for appending. It renames a large log first.
 func openLog(path string) (*os.File, error) {
-	if st, err := os.Stat(path); err == nil && st.Size() > maxLog {
+	if info, err := os.Stat(path); err == nil && info.Size() > maxLogBytes {
 		if err := os.Rename(path, path+".1"); err != nil {
 			return nil, err
 		}
@@ -641,12 +676,12 @@ func (c *Cluster) logTail(i int) string {
 		return ""
 	}
 	defer f.Close()
-	st, err := f.Stat()
+	info, err := f.Stat()
 	if err != nil {
 		return ""
 	}
-	b := make([]byte, min(st.Size(), tailBytes))
-	if _, err := f.ReadAt(b, st.Size()-int64(len(b))); err != nil {
+	b := make([]byte, min(info.Size(), tailBytes))
+	if _, err := f.ReadAt(b, info.Size()-int64(len(b))); err != nil {
 		return ""
 	}
 	lines := strings.Split(strings.TrimRight(string(b), "\n"), "\n")

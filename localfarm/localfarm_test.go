@@ -216,7 +216,7 @@ func TestKillRestartPause(t *testing.T) {
 	if err := c.Pause(0); err != nil { // a paused node must not delay Stop
 		t.Error(err)
 	}
-	c.grace = time.Hour // so Stop returns only if the node ends by itself
+	c.stopGrace = time.Hour // so Stop returns only if the node ends by itself
 	paused := c.process(0)
 	rescue := time.AfterFunc(time.Minute, func() { paused.signal(unix.SIGKILL) })
 	if err := c.Stop(); err != nil {
@@ -336,7 +336,7 @@ func TestStartReportsAnyNodeThatEnds(t *testing.T) {
 func TestANodeThatDoesNotStopIsKilled(t *testing.T) {
 	tier.Gate(t)
 	c := start(t, ClusterOptions{Dir: t.TempDir(), Nodes: 1}, "stubborn")
-	c.grace = 50 * time.Millisecond
+	c.stopGrace = 50 * time.Millisecond
 	if err := c.Stop(); err == nil || !strings.Contains(err.Error(), "was killed") || alive(c.PID(0)) {
 		t.Errorf("%v", err)
 	}
@@ -422,7 +422,7 @@ func TestLogIsPutAside(t *testing.T) {
 	if err := os.WriteFile(path, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Truncate(path, maxLog+1); err != nil {
+	if err := os.Truncate(path, maxLogBytes+1); err != nil {
 		t.Fatal(err)
 	}
 	f, err := openLog(path)

@@ -11,12 +11,16 @@ import (
 	"farm/internal/chunk/chunkdir"
 )
 
+// This file lets a farm free disk space when it stops. Nodes keep the chunks of large values as
+// files, and remove an unused file only when no running upload can still refer to it. Cluster.Stop
+// first calls tidy to establish that, then signals the nodes, and then calls waitTidied.
+
 // tidyTimeout limits the wait for tidy. A farm without a leader keeps its unused files until its
 // next start.
 const tidyTimeout = 2 * time.Second
 
-// tidy lets the running nodes agree on the files that nothing needs any longer. Each node removes
-// those when it stops.
+// tidy asks each running node with chunk files to have the low-water mark of uploads raised. The
+// node can then remove its unused files when it stops.
 func (c *Cluster) tidy(procs []*nodeProcess) {
 	ctx, cancel := context.WithTimeout(context.Background(), tidyTimeout)
 	defer cancel()
@@ -42,9 +46,9 @@ func (c *Cluster) tidy(procs []*nodeProcess) {
 // time.
 func (c *Cluster) waitTidied(i int, p *nodeProcess) error {
 	chunks := filepath.Join(c.path(c.nodes[i].ID), chunkdir.Name)
-	return p.waitExitWhile(c.grace, func() bool {
+	return p.waitExitWhile(c.stopGrace, func() bool {
 		info, err := os.Stat(chunks)
 		// A recent change of the folder means that the node still removes files.
-		return err == nil && time.Since(info.ModTime()).Abs() < c.grace/3
+		return err == nil && time.Since(info.ModTime()).Abs() < c.stopGrace/3
 	})
 }

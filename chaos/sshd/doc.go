@@ -1,3 +1,3 @@
-// Package sshd tests --ssh with real servers of OpenSSH. The nightly test gives each host
-// namespaces of its own, and then breaks the tunnel, kills a host and kills the client.
+// Package sshd tests the flag --ssh with real OpenSSH servers. The nightly test isolates each host
+// in Linux namespaces, and then breaks the tunnel, kills a host and kills the client.
 package sshd

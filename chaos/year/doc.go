@@ -2,6 +2,6 @@
 // nodes with 1 GiB each, while the test moves their clocks forward. The results must equal a model,
 // and the memory and the disks of the nodes must level off.
 //
-// The gate runs it with small numbers. The nightly tier has the real ones, which need 15 GB of
-// disk, and adds tests of farms whose memory is full.
+// "make check" runs the test with small numbers. The nightly tests use the real numbers, which need
+// 15 GB of disk, and add tests of farms whose memory is full.
 package year

@@ -11,6 +11,9 @@ import (
 	"strings"
 )
 
+// This file finds the new lines of a checkout with git. Some rules apply only to those lines, so
+// that older code need not be rewritten for them.
+
 // baseline is the commit whose lines are exempt from rulesForNewCode.
 const baseline = "1fb10ffb8"
 
@@ -44,7 +47,8 @@ func changesSince(root, commit string) (changes, error) {
 	if err != nil {
 		return c, err
 	}
-	for path := range strings.FieldsFuncSeq(untracked, func(r rune) bool { return r == 0 }) {
+	isNUL := func(r rune) bool { return r == 0 } // -z ends each path with this character
+	for path := range strings.FieldsFuncSeq(untracked, isNUL) {
 		source, err := os.ReadFile(filepath.Join(root, path))
 		if err != nil {
 			return c, err
@@ -56,13 +60,17 @@ func changesSince(root, commit string) (changes, error) {
 	return c, nil
 }
 
+// hunkHeader matches a line like "@@ -7,2 +9,3 @@". Its group is the number of the first new line.
 var hunkHeader = regexp.MustCompile(`^@@ -\S+ \+(\d+)`)
 
 // readDiff adds the lines of a unified diff without context.
 func (c changes) readDiff(diff string) {
-	path, line, inHeader := "", 0, true
+	var path string // of the current file
+	var line int    // number of the next added line in that file
+	inHeader := true
 	for text := range strings.Lines(diff) {
-		switch hunk := hunkHeader.FindStringSubmatch(text); {
+		hunk := hunkHeader.FindStringSubmatch(text)
+		switch {
 		case strings.HasPrefix(text, "diff "):
 			inHeader = true
 		case hunk != nil:

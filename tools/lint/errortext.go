@@ -10,6 +10,10 @@ import (
 	"strings"
 )
 
+// This file has the rule noErrorText, which is a simple taint analysis of one file. A "text" is the
+// text of an error or a failure. textMatches first marks the variables that receive a text
+// (propagate, isText), and then finds the places that compare or search a text (matchesText).
+
 // wordingFiles is the path prefix of the only files that may read the wording of farm's own errors.
 const wordingFiles = "internal/work/warning/wording"
 
@@ -79,17 +83,18 @@ var textExceptions = map[string]string{
 // code changes its behaviour when somebody rewords a message.
 func noErrorText(file sourceFile) []finding {
 	folder := path.Dir(file.path)
-	supports := func(root string) bool { return folder == root || strings.HasPrefix(folder, root+"/") }
-	if strings.HasSuffix(file.path, "_test.go") || strings.HasPrefix(file.path, wordingFiles) || slices.ContainsFunc(testSupport, supports) {
+	isWithin := func(root string) bool { return folder == root || strings.HasPrefix(folder, root+"/") }
+	isTestCode := strings.HasSuffix(file.path, "_test.go") || slices.ContainsFunc(testSupport, isWithin)
+	if isTestCode || strings.HasPrefix(file.path, wordingFiles) {
 		return nil
 	}
-	var found []finding
+	var findings []finding
 	for _, m := range textMatches(file.syntax) {
 		if textExceptions[folder+"."+m.function] == "" {
-			found = append(found, finding{m.pos, m.pos, "this code matches the text of an error; give the error a code, a field or a type, or see " + wordingFiles + ".go"})
+			findings = append(findings, finding{m.pos, m.pos, "this code matches the text of an error; give the error a code, a field or a type, or see " + wordingFiles + ".go"})
 		}
 	}
-	return found
+	return findings
 }
 
 // textMatch is a place that matches the text of an error.
@@ -105,7 +110,7 @@ func textMatches(file *ast.File) []textMatch {
 	flow := &textFlow{functions: map[string][]*scope{}}
 	var scopes []*scope
 	for _, decl := range file.Decls {
-		s := &scope{flow: flow, decl: decl, texts: map[string]bool{}}
+		s := &scope{flow: flow, decl: decl, textVars: map[string]bool{}}
 		if f, ok := decl.(*ast.FuncDecl); ok {
 			s.name, s.params = f.Name.Name, f.Type.Params
 			flow.functions[s.name] = append(flow.functions[s.name], s)
@@ -113,72 +118,74 @@ func textMatches(file *ast.File) []textMatch {
 		scopes = append(scopes, s)
 	}
 	// Repeat until a pass marks no further variable.
-	for flow.grown = true; flow.grown; {
-		flow.grown = false
+	for flow.changed = true; flow.changed; {
+		flow.changed = false
 		for _, s := range scopes {
-			s.follow()
+			s.propagate()
 		}
 	}
-	var found []textMatch
+	var findings []textMatch
 	for _, s := range scopes {
 		for node := range ast.Preorder(s.decl) {
-			if s.matches(node) {
-				found = append(found, textMatch{node.Pos(), s.name})
+			if s.matchesText(node) {
+				findings = append(findings, textMatch{node.Pos(), s.name})
 			}
 		}
 	}
-	return found
+	return findings
 }
 
 // textFlow is the state of the search for the variables of a file that hold the text of an error.
 type textFlow struct {
 	functions map[string][]*scope // functions and methods by their names
-	grown     bool                // this round has found a further variable
+	changed   bool                // the current pass has marked a further variable
 }
 
 // scope is one declaration of a file.
 type scope struct {
-	flow   *textFlow
-	decl   ast.Decl
-	name   string          // of a function
-	params *ast.FieldList  // of a function
-	texts  map[string]bool // names of the variables that hold the text of an error
+	flow     *textFlow
+	decl     ast.Decl
+	name     string          // of a function
+	params   *ast.FieldList  // of a function
+	textVars map[string]bool // names of the variables that hold the text of an error
 }
 
-// follow marks the variables and parameters that receive the text of an error in the scope.
-func (s *scope) follow() {
+// propagate marks the variables and parameters that receive the text of an error in the scope.
+func (s *scope) propagate() {
 	for node := range ast.Preorder(s.decl) {
 		switch n := node.(type) {
 		case *ast.AssignStmt:
 			for i, target := range n.Lhs {
-				s.assign(target, n.Rhs[min(i, len(n.Rhs)-1)]) // one call can have several targets
+				s.markIfText(target, n.Rhs[min(i, len(n.Rhs)-1)]) // one call can have several targets
 			}
 		case *ast.ValueSpec:
 			for i, value := range n.Values {
-				s.assign(n.Names[i], value)
+				s.markIfText(n.Names[i], value)
 			}
 		case *ast.RangeStmt:
 			if n.Value != nil {
-				s.assign(n.Value, n.X)
-			} else if _, iterator := n.X.(*ast.CallExpr); iterator {
-				s.assign(n.Key, n.X)
+				s.markIfText(n.Value, n.X)
+			} else if _, isIterator := n.X.(*ast.CallExpr); isIterator {
+				s.markIfText(n.Key, n.X) // as in "for line := range strings.Lines(text)"
 			}
 		case *ast.CallExpr:
-			s.pass(n)
+			s.markParams(n)
 			s.markByName(n)
 		}
 	}
 }
 
-func (s *scope) assign(target, value ast.Expr) {
+// markIfText marks the variable on the left of an assignment, if the value is a text.
+func (s *scope) markIfText(target, value ast.Expr) {
 	if name, ok := target.(*ast.Ident); ok && s.isText(value) {
 		s.mark(name.Name)
 	}
 }
 
 func (s *scope) mark(name string) {
-	if !s.texts[name] {
-		s.texts[name], s.flow.grown = true, true
+	if !s.textVars[name] {
+		s.textVars[name] = true
+		s.flow.changed = true
 	}
 }
 
@@ -187,16 +194,16 @@ func (s *scope) markByName(call *ast.CallExpr) {
 	if pkg, _ := calleeOf(call); pkg != "strings" || len(call.Args) == 0 {
 		return
 	}
-	if variable, ok := call.Args[0].(*ast.Ident); ok && messageName.MatchString(variable.Name) {
+	if variable, ok := call.Args[0].(*ast.Ident); ok && messageVarName.MatchString(variable.Name) {
 		s.mark(variable.Name)
 	}
 }
 
-// pass marks the parameters of the file's functions to which a call passes the text of an error.
-func (s *scope) pass(call *ast.CallExpr) {
+// markParams marks the parameters of the file's functions to which a call passes the text of an error.
+func (s *scope) markParams(call *ast.CallExpr) {
 	_, name := calleeOf(call)
 	for _, callee := range s.flow.functions[name] {
-		i := 0
+		i := 0 // index of the parameter and of its argument
 		for _, field := range callee.params.List {
 			for _, param := range field.Names {
 				if i < len(call.Args) && isString(field.Type) && s.isText(call.Args[i]) {
@@ -214,29 +221,29 @@ func isString(t ast.Expr) bool {
 }
 
 var (
-	// textName matches the names of the fields and methods that have the text of an error.
-	textName = regexp.MustCompile(`^(Get)?(Error|Message|Msg|Detail|Causes?|Problem)$`)
-	// messageName matches the usual names of variables that have such a text.
-	messageName = regexp.MustCompile(`^(messages?|msg|cause|failure|reason|problem)$`)
+	// textFieldName matches the names of the fields and methods that have the text of an error.
+	textFieldName = regexp.MustCompile(`^(Get)?(Error|Message|Msg|Detail|Causes?|Problem)$`)
+	// messageVarName matches the usual names of variables that have such a text.
+	messageVarName = regexp.MustCompile(`^(messages?|msg|cause|failure|reason|problem)$`)
 	// errorName matches the usual names of variables and fields that have an error.
 	errorName = regexp.MustCompile(`^err$|Err$`)
-	// passingName matches the functions of strings and bytes whose result has a part of their first
+	// substringFuncName matches the functions of strings and bytes whose result has a part of their
+	// first argument.
+	substringFuncName = regexp.MustCompile(`^(Trim|To|Cut|Split|Fields|Lines|Replace|Join|Clone)`)
+	// searchFuncName matches the functions of strings, bytes and slices that look for their second
 	// argument.
-	passingName = regexp.MustCompile(`^(Trim|To|Cut|Split|Fields|Lines|Replace|Join|Clone)`)
-	// searchName matches the functions of strings, bytes and slices that look for their second
-	// argument.
-	searchName = regexp.MustCompile(`^(Contains|Has|Cut|Index|LastIndex|Equal|Compare|Count|Split|Replace|TrimPrefix|TrimSuffix)`)
-	// regexpName matches the functions and methods of regexp that search a text.
-	regexpName = regexp.MustCompile(`^(Match(String)?|Find(All)?(String)?(Submatch)?(Index)?|ReplaceAll(Literal)?String(Func)?)$`)
+	searchFuncName = regexp.MustCompile(`^(Contains|Has|Cut|Index|LastIndex|Equal|Compare|Count|Split|Replace|TrimPrefix|TrimSuffix)`)
+	// regexpFuncName matches the functions and methods of regexp that search a text.
+	regexpFuncName = regexp.MustCompile(`^(Match(String)?|Find(All)?(String)?(Submatch)?(Index)?|ReplaceAll(Literal)?String(Func)?)$`)
 )
 
 // isText reports whether the value of an expression contains the text of an error.
 func (s *scope) isText(e ast.Expr) bool {
 	switch e := ast.Unparen(e).(type) {
 	case *ast.Ident:
-		return s.texts[e.Name]
+		return s.textVars[e.Name]
 	case *ast.SelectorExpr:
-		return textName.MatchString(e.Sel.Name)
+		return textFieldName.MatchString(e.Sel.Name)
 	case *ast.IndexExpr:
 		return s.isText(e.X)
 	case *ast.SliceExpr:
@@ -249,57 +256,66 @@ func (s *scope) isText(e ast.Expr) bool {
 	return false
 }
 
+// returnsText reports whether the result of a call or a conversion contains the text of an error.
 func (s *scope) returnsText(call *ast.CallExpr) bool {
-	_, toBytes := call.Fun.(*ast.ArrayType) // a conversion such as []byte(text)
-	switch pkg, name := calleeOf(call); {
-	case len(call.Args) == 0:
-		return textName.MatchString(name)
-	case toBytes, isString(call.Fun), (pkg == "strings" || pkg == "bytes") && passingName.MatchString(name):
+	pkg, name := calleeOf(call)
+	if len(call.Args) == 0 { // a method such as Error
+		return textFieldName.MatchString(name)
+	}
+	_, convertsToBytes := call.Fun.(*ast.ArrayType)
+	isConversion := convertsToBytes || isString(call.Fun)
+	isSubstring := (pkg == "strings" || pkg == "bytes") && substringFuncName.MatchString(name)
+	switch {
+	case isConversion || isSubstring:
 		return s.isText(call.Args[0])
-	case pkg == "fmt" && strings.HasPrefix(name, "Sprint"), pkg == "cmp" && name == "Or":
-		return slices.ContainsFunc(call.Args, func(arg ast.Expr) bool { return s.isText(arg) || pkg == "fmt" && isError(arg) })
+	case pkg == "fmt" && strings.HasPrefix(name, "Sprint"):
+		return slices.ContainsFunc(call.Args, s.isText) || slices.ContainsFunc(call.Args, isError)
+	case pkg == "cmp" && name == "Or":
+		return slices.ContainsFunc(call.Args, s.isText)
 	}
 	return false
 }
 
+// isError reports whether the name of an expression suggests an error.
 func isError(e ast.Expr) bool {
 	_, name := nameOf(e)
 	return errorName.MatchString(name)
 }
 
-// matches reports whether a node compares the text of an error with another text, or searches it.
-func (s *scope) matches(node ast.Node) bool {
+// matchesText reports whether a node compares or searches the text of an error.
+func (s *scope) matchesText(node ast.Node) bool {
 	switch n := node.(type) {
 	case *ast.BinaryExpr:
-		return (n.Op == token.EQL || n.Op == token.NEQ) && s.compares(n.X, n.Y)
+		return (n.Op == token.EQL || n.Op == token.NEQ) && s.comparesText(n.X, n.Y)
 	case *ast.SwitchStmt:
 		return n.Tag != nil && s.isText(n.Tag)
 	case *ast.CallExpr:
 		switch pkg, name := calleeOf(n); {
-		case pkg == "strings" || pkg == "bytes" || pkg == "slices" && !strings.HasSuffix(name, "Func"):
-			return searchName.MatchString(name) && len(n.Args) > 1 && s.compares(n.Args[0], n.Args[1])
+		case pkg == "strings" || pkg == "bytes" || (pkg == "slices" && !strings.HasSuffix(name, "Func")):
+			return searchFuncName.MatchString(name) && len(n.Args) > 1 && s.comparesText(n.Args[0], n.Args[1])
 		case pkg == "fmt":
 			return strings.HasPrefix(name, "Sscan") && len(n.Args) > 0 && s.isText(n.Args[0])
 		case pkg == "regexp":
-			return regexpName.MatchString(name) && slices.ContainsFunc(n.Args, s.isText)
-		default:
-			return regexpName.MatchString(name) && len(n.Args) > 0 && s.isText(n.Args[0])
+			return regexpFuncName.MatchString(name) && slices.ContainsFunc(n.Args, s.isText)
+		default: // the call can be a method of a compiled regexp
+			return regexpFuncName.MatchString(name) && len(n.Args) > 0 && s.isText(n.Args[0])
 		}
 	}
 	return false
 }
 
-// compares reports whether one expression is the text of an error, and the other one can have
-// words. A name such as "msg" counts as such a text if b is a literal.
-func (s *scope) compares(a, b ast.Expr) bool {
-	_, name := nameOf(a)
-	_, literal := b.(*ast.BasicLit)
-	return (s.isText(a) || literal && messageName.MatchString(name)) && !wordless(b) || s.isText(b) && !wordless(a)
+// comparesText reports whether one operand is the text of an error, and the other operand can have
+// words. If right is a literal, a name such as "msg" on the left also counts as such a text.
+func (s *scope) comparesText(left, right ast.Expr) bool {
+	_, leftName := nameOf(left)
+	_, rightIsLiteral := right.(*ast.BasicLit)
+	leftIsText := s.isText(left) || (rightIsLiteral && messageVarName.MatchString(leftName))
+	return (leftIsText && !isWordless(right)) || (s.isText(right) && !isWordless(left))
 }
 
-// wordless reports whether an expression is nil, a number or white space. Code may ask whether
+// isWordless reports whether an expression is nil, a number or white space. Code may ask whether
 // there is a message, and may divide it into lines.
-func wordless(e ast.Expr) bool {
+func isWordless(e ast.Expr) bool {
 	switch e := e.(type) {
 	case *ast.Ident:
 		return e.Name == "nil"

@@ -7,6 +7,17 @@ import (
 	"strings"
 )
 
+// plainHeaders is the rule that the header of an if or switch statement hides no other statement.
+func plainHeaders(file sourceFile) []finding {
+	var findings []finding
+	for node := range ast.Preorder(file.syntax) {
+		if h, ok := headerOf(node); ok && h.hidesStatement() {
+			findings = append(findings, finding{h.init.Pos(), h.init.End(), "this header hides a statement; give the statement a line of its own"})
+		}
+	}
+	return findings
+}
+
 // header is the part of an if or switch statement before its body.
 type header struct {
 	init      ast.Stmt // the statement before the semicolon
@@ -42,11 +53,12 @@ func (h header) hidesStatement() bool {
 	if assignment.Tok == token.DEFINE {
 		return false
 	}
-	return assignment.Tok != token.ASSIGN || !slices.ContainsFunc(assignment.Lhs, h.testsVerdict)
+	assignsTestedResult := assignment.Tok == token.ASSIGN && slices.ContainsFunc(assignment.Lhs, h.testsErrOrOK)
+	return !assignsTestedResult
 }
 
-// testsVerdict reports whether target is an error or "ok" that the header tests.
-func (h header) testsVerdict(target ast.Expr) bool {
+// testsErrOrOK reports whether target is an error or "ok" that the header tests.
+func (h header) testsErrOrOK(target ast.Expr) bool {
 	variable, ok := target.(*ast.Ident)
 	if !ok {
 		return false
@@ -63,15 +75,4 @@ func (h header) testsVerdict(target ast.Expr) bool {
 		}
 	}
 	return false
-}
-
-// plainHeaders is the rule that no header hides a statement.
-func plainHeaders(file sourceFile) []finding {
-	var found []finding
-	for node := range ast.Preorder(file.syntax) {
-		if h, ok := headerOf(node); ok && h.hidesStatement() {
-			found = append(found, finding{h.init.Pos(), h.init.End(), "this header hides a statement; give the statement a line of its own"})
-		}
-	}
-	return found
 }

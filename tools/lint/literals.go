@@ -14,11 +14,13 @@ const maxUnnamedFields = 3
 // test need no names. The rule knows only the types of the file's own package, because go vet
 // demands names for all others.
 func namedFields(file sourceFile) []finding {
-	var found []finding
+	var findings []finding
 	isTest := strings.HasSuffix(file.path, "_test.go")
 	for _, decl := range file.syntax.Decls {
-		declared := maps.Clone(file.types)
-		implied := map[ast.Expr]ast.Expr{} // the types of the elements of literals
+		declared := maps.Clone(file.types) // also gets the local types of this declaration
+		// An element of a literal can omit its type, as in []point{{1, 2}}. The walk visits the
+		// outer literal first, and records here which type each element has.
+		impliedTypes := map[ast.Expr]ast.Expr{}
 		for node := range ast.Preorder(decl) {
 			if local, ok := node.(*ast.TypeSpec); ok {
 				declared[local.Name.Name] = local.Type
@@ -27,26 +29,29 @@ func namedFields(file sourceFile) []finding {
 			if !ok {
 				continue
 			}
-			typ, isRow := literal.Type, literal.Type == nil // a row is an element that omits its type
+			typ := literal.Type
+			isRow := typ == nil // a row is an element that omits its type
 			if isRow {
-				typ = implied[literal]
+				typ = impliedTypes[literal]
 			}
 			switch t := declared.underlying(typ).(type) {
 			case *ast.ArrayType:
-				implyTypes(implied, literal, nil, t.Elt)
+				implyTypes(impliedTypes, literal, nil, t.Elt) // an index has no type to imply
 			case *ast.MapType:
-				implyTypes(implied, literal, t.Key, t.Value)
+				implyTypes(impliedTypes, literal, t.Key, t.Value)
 			case *ast.StructType:
-				if exempt := isTest && isRow; !exempt && lacksNames(literal) {
+				isTestRow := isTest && isRow
+				if !isTestRow && lacksNames(literal) {
 					text := fmt.Sprintf("this struct literal has %d values without field names; name the fields", len(literal.Elts))
-					found = append(found, finding{literal.Pos(), literal.End(), text})
+					findings = append(findings, finding{literal.Pos(), literal.End(), text})
 				}
 			}
 		}
 	}
-	return found
+	return findings
 }
 
+// lacksNames reports whether a struct literal has too many values without field names.
 func lacksNames(literal *ast.CompositeLit) bool {
 	if len(literal.Elts) <= maxUnnamedFields {
 		return false
@@ -84,6 +89,7 @@ func (table typeTable) add(file *ast.File) {
 // for unknown names.
 func (table typeTable) underlying(typ ast.Expr) ast.Expr {
 	seen := map[ast.Expr]bool{}
+	// The loop ends when no case changes typ, or in a cycle such as "type T *T".
 	for !seen[typ] {
 		seen[typ] = true
 		switch t := typ.(type) {

@@ -22,7 +22,7 @@ import (
 // finding is one violation of a rule.
 type finding struct {
 	pos, end token.Pos
-	text     string
+	message  string
 }
 
 // sourceFile is a file that the rules check.
@@ -74,38 +74,38 @@ func check(root string, isNew lineFilter) ([]string, error) {
 		if err != nil || !entry.IsDir() {
 			return err
 		}
-		if folder != "." && ignored(entry.Name()) {
+		if folder != "." && isIgnored(entry.Name()) {
 			return fs.SkipDir
 		}
-		positions := token.NewFileSet()
-		files, err := parseFolder(positions, root, folder)
+		fset := token.NewFileSet()
+		files, err := parseFolder(fset, root, folder)
 		for _, file := range files {
-			lines = append(lines, checkFile(positions, file, isNew)...)
+			lines = append(lines, checkFile(fset, file, isNew)...)
 		}
 		return err
 	})
 	return lines, err
 }
 
-// ignored reports whether the go command leaves out a folder with this name.
-func ignored(folder string) bool {
+// isIgnored reports whether the go command leaves out a folder with this name.
+func isIgnored(folder string) bool {
 	return folder == "testdata" || strings.HasPrefix(folder, ".") || strings.HasPrefix(folder, "_")
 }
 
 // parseFolder returns the Go files of a folder below root, except the generated ones.
-func parseFolder(positions *token.FileSet, root, folder string) ([]sourceFile, error) {
+func parseFolder(fset *token.FileSet, root, folder string) ([]sourceFile, error) {
 	entries, err := os.ReadDir(filepath.Join(root, folder))
 	if err != nil {
 		return nil, err
 	}
 	var files []sourceFile
-	packages := map[string]typeTable{}
+	packages := map[string]typeTable{} // by name: a folder can also have an external test package
 	for _, entry := range entries {
 		path := filepath.Join(folder, entry.Name())
 		if entry.IsDir() || filepath.Ext(path) != ".go" {
 			continue
 		}
-		syntax, err := parser.ParseFile(positions, filepath.Join(root, path), nil, parser.ParseComments|parser.SkipObjectResolution)
+		syntax, err := parser.ParseFile(fset, filepath.Join(root, path), nil, parser.ParseComments|parser.SkipObjectResolution)
 		if err != nil {
 			return nil, err
 		}
@@ -121,19 +121,20 @@ func parseFolder(positions *token.FileSet, root, folder string) ([]sourceFile, e
 	return files, nil
 }
 
-func checkFile(positions *token.FileSet, file sourceFile, isNew lineFilter) []string {
-	lineOf := func(pos token.Pos) int { return positions.Position(pos).Line }
+// checkFile returns a line of output for each violation in a file.
+func checkFile(fset *token.FileSet, file sourceFile, isNew lineFilter) []string {
+	lineOf := func(pos token.Pos) int { return fset.Position(pos).Line }
 	isOld := func(f finding) bool { return !isNew(file.path, lineOf(f.pos), lineOf(f.end)) }
-	var found []finding
+	var findings []finding
 	for _, apply := range rulesForAllCode {
-		found = append(found, apply(file)...)
+		findings = append(findings, apply(file)...)
 	}
 	for _, apply := range rulesForNewCode {
-		found = append(found, slices.DeleteFunc(apply(file), isOld)...)
+		findings = append(findings, slices.DeleteFunc(apply(file), isOld)...)
 	}
 	var lines []string
-	for _, f := range found {
-		lines = append(lines, fmt.Sprintf("%s:%d: %s", file.path, lineOf(f.pos), f.text))
+	for _, f := range findings {
+		lines = append(lines, fmt.Sprintf("%s:%d: %s", file.path, lineOf(f.pos), f.message))
 	}
 	return slices.Compact(lines)
 }

@@ -5,6 +5,7 @@
 //	go run ./tools/samecode HEAD
 //
 // Comments that tools read, such as //go:build and the output of examples, count as code.
+// The exit status is 1 if any code differs, and 2 after an error.
 package main
 
 import (
@@ -15,7 +16,6 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
-	"slices"
 	"strings"
 )
 
@@ -27,7 +27,7 @@ func main() {
 		fmt.Fprintln(os.Stderr, "usage: samecode REVISION")
 		os.Exit(2)
 	}
-	changed, err := compare(os.Args[1])
+	changed, err := changedFiles(os.Args[1])
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "samecode:", err)
 		os.Exit(2)
@@ -40,8 +40,8 @@ func main() {
 	}
 }
 
-// compare returns one line for each Go file whose code differs from revision.
-func compare(revision string) ([]string, error) {
+// changedFiles returns one line for each Go file whose code differs from revision.
+func changedFiles(revision string) ([]string, error) {
 	names, err := git("diff", "--name-only", "--no-renames", "--relative", "-z", revision, "--", "*.go")
 	if err != nil {
 		return nil, err
@@ -77,49 +77,55 @@ func git(args ...string) (string, error) {
 	return string(out), err
 }
 
-// firstDifference returns the line of after at which the code of two files differs, or 0.
+// firstDifference compares the code of two versions of a file. It returns the line of the first
+// difference in the later version, or 0 if there is none.
 func firstDifference(before, after []byte) int {
-	a, b := tokens(before), tokens(after)
-	for i, t := range b {
-		if i >= len(a) || a[i].text != t.text {
+	oldTokens, newTokens := tokens(before), tokens(after)
+	for i, t := range newTokens {
+		if i >= len(oldTokens) || oldTokens[i].text != t.text {
 			return t.line
 		}
 	}
-	if len(a) > len(b) {
-		return slices.MaxFunc(append(b, word{line: 1}), func(x, y word) int { return x.line - y.line }).line
+	if len(oldTokens) > len(newTokens) { // the end of the file was removed
+		lastLine := 1
+		for _, t := range newTokens {
+			lastLine = max(lastLine, t.line)
+		}
+		return lastLine
 	}
 	return 0
 }
 
-type word struct {
+// codeToken is a token of Go or a directive, with the line on which it begins.
+type codeToken struct {
 	text string
 	line int
 }
 
 // tokens returns the code of a file without its comments, except for directives. After an
 // "Output:" line, the rest of an example's comment is a directive too.
-func tokens(src []byte) []word {
+func tokens(src []byte) []codeToken {
 	file := token.NewFileSet().AddFile("", -1, len(src))
 	var s scanner.Scanner
 	s.Init(file, src, nil, scanner.ScanComments)
-	var words []word
-	output := false
+	var code []codeToken
+	inExampleOutput := false
 	for {
 		pos, kind, text := s.Scan()
 		switch kind {
 		case token.EOF:
-			return words
+			return code
 		case token.COMMENT:
-			if !output && !directive.MatchString(text) {
+			if !inExampleOutput && !directive.MatchString(text) {
 				continue
 			}
-			output = output || strings.Contains(strings.ToLower(text), "output:")
+			inExampleOutput = inExampleOutput || strings.Contains(strings.ToLower(text), "output:")
 		case token.SEMICOLON:
 			text = ";" // a line break or a typed semicolon
 		default:
-			output = false
+			inExampleOutput = false
 			text = kind.String() + text
 		}
-		words = append(words, word{text, file.Line(pos)})
+		code = append(code, codeToken{text, file.Line(pos)})
 	}
 }

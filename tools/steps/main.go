@@ -1,8 +1,12 @@
-// Command steps is farm's side of the cases "contexts", "methods" and "rounds" of tools/peers. It
-// starts a farm in the current folder with the farm command that its first argument names. Then it
-// reads a list of steps as JSON, and prints the median milliseconds of each step. With the folder
-// of a package as a second argument, the steps call the methods of its type Actor, or run its
-// loops.
+// Command steps measures farm for the benchmarks "contexts", "methods" and "rounds" of tools/peers,
+// which compares farm with other systems.
+//
+//	steps FARM [PACKAGE] < STEPS
+//
+// It starts a farm in the current folder with the farm command FARM. It reads a JSON list of steps,
+// each of which describes one measurement, and prints a JSON list of their times in milliseconds.
+// The steps run cells. With the folder of a package, they instead call the methods of its type
+// Actor, or run its loops.
 package main
 
 import (
@@ -24,11 +28,12 @@ import (
 	"farm/tasks"
 )
 
-// step is a cell or a method that runs repeatedly in some contexts. Afterwards, the expression
-// Check must be true, or the last call must have returned Want.
+// step is one measurement: a cell or a method that runs repeatedly in some contexts (namespaces).
+// Afterwards, the expression Go.Check must be true, or the last call must have returned
+// Method.Want.
 type step struct {
 	Contexts, Runs int // numbers of namespaces, and of timed runs
-	Scatter        int // numbers to scatter, instead of a cell
+	Scatter        int // if not 0, each run scatters that many numbers instead
 	// Go has the cells that run before the timed runs, in each run, and afterwards.
 	Go struct{ Setup, Step, Check string }
 	// If Rounds is not 0, each run repeats the cell with its messages that many times. The farm
@@ -87,15 +92,16 @@ func run() (err error) {
 			return s.measureMethod(ctx, client, program)
 		}
 	}
-	medians := make([]float64, len(steps))
+	times := make([]float64, len(steps))
 	for i, s := range steps {
-		if medians[i], err = measure(s); err != nil {
+		if times[i], err = measure(s); err != nil {
 			return fmt.Errorf("%s: %w", cmp.Or(s.Go.Step, s.Method.Step, fmt.Sprint(s.Loop)), err)
 		}
 	}
-	return json.NewEncoder(os.Stdout).Encode(medians)
+	return json.NewEncoder(os.Stdout).Encode(times)
 }
 
+// measureCell returns the median time of a step that needs no program, and checks its outcome.
 func (s step) measureCell(ctx context.Context, client *tasks.Client) (milliseconds float64, err error) {
 	if s.Scatter > 0 {
 		return s.measureScatter(ctx, client)
@@ -104,7 +110,7 @@ func (s step) measureCell(ctx context.Context, client *tasks.Client) (millisecon
 	if _, err := view.Exec(ctx, s.Go.Setup); err != nil {
 		return 0, err
 	}
-	milliseconds, err = s.median(func() error { return s.runCell(ctx, view) })
+	milliseconds, err = s.medianTime(func() error { return s.runCell(ctx, view) })
 	if err != nil {
 		return 0, err
 	}
@@ -120,7 +126,7 @@ func (s step) measureCell(ctx context.Context, client *tasks.Client) (millisecon
 	return milliseconds, nil
 }
 
-// runCell is one run of a cell.
+// runCell is one timed run of a cell: a single call, or Rounds rounds.
 func (s step) runCell(ctx context.Context, view *tasks.View) (err error) {
 	switch {
 	case s.Rounds == 0:
@@ -135,13 +141,15 @@ func (s step) runCell(ctx context.Context, view *tasks.View) (err error) {
 	return err
 }
 
+// measureMethod returns the median time of calling a method in all contexts, and checks the results
+// of the last call.
 func (s step) measureMethod(ctx context.Context, client *tasks.Client, program *tasks.Program) (milliseconds float64, err error) {
 	view := s.view(client, s.Method.Step)
 	if _, err := view.Run(ctx, program.Method("Actor."+s.Method.Setup)); err != nil {
 		return 0, err
 	}
 	var results []int
-	milliseconds, err = s.median(func() (err error) {
+	milliseconds, err = s.medianTime(func() (err error) {
 		results, err = tasks.CallEach[int](ctx, view, program.Method("Actor."+s.Method.Step))
 		return err
 	})
@@ -156,7 +164,8 @@ func (s step) measureMethod(ctx context.Context, client *tasks.Client, program *
 	return milliseconds, nil
 }
 
-// measureDeployed is measureMethod for calls that name only a method of a deployment.
+// measureDeployed is like measureMethod, but deploys the program first, so that the calls name only
+// the method. It checks the field "calls", in which each Actor counts its calls.
 func (s step) measureDeployed(ctx context.Context, client *tasks.Client, program *tasks.Program) (milliseconds float64, err error) {
 	prefix := "deployed-" + tasks.NewID()
 	if _, err := client.Deploy(ctx, tasks.Deployment{Pattern: prefix + "-*", Program: program}); err != nil {
@@ -166,7 +175,7 @@ func (s step) measureDeployed(ctx context.Context, client *tasks.Client, program
 	if _, err := view.Run(ctx, tasks.Method("Actor."+s.Method.Setup)); err != nil {
 		return 0, err
 	}
-	milliseconds, err = s.median(func() error {
+	milliseconds, err = s.medianTime(func() error {
 		var callers errgroup.Group
 		for range s.Method.AtOnce {
 			callers.Go(func() (err error) {
@@ -197,12 +206,12 @@ func (s step) view(client *tasks.Client, prefix string) *tasks.View {
 	return client.View(names...)
 }
 
-// median calls a function for each run of the step, and returns its median time.
-func (s step) median(once func() error) (milliseconds float64, err error) {
+// medianTime calls a function for each run of the step, and returns its median time.
+func (s step) medianTime(runOnce func() error) (milliseconds float64, err error) {
 	times := make([]float64, s.Runs)
 	for i := range times {
 		begun := time.Now()
-		if err := once(); err != nil {
+		if err := runOnce(); err != nil {
 			return 0, err
 		}
 		times[i] = time.Since(begun).Seconds() * 1000

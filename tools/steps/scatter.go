@@ -9,8 +9,8 @@ import (
 	"farm/tasks"
 )
 
-// measureScatter scatters new random numbers in each run, so that the farm has none of their
-// chunks.
+// measureScatter returns the median time of scattering a list of numbers over the contexts. Each
+// run has new random numbers, so that the farm cannot reuse chunks that it already stores.
 func (s step) measureScatter(ctx context.Context, client *tasks.Client) (milliseconds float64, err error) {
 	lists := make([][]float64, s.Runs)
 	for i := range lists {
@@ -22,8 +22,9 @@ func (s step) measureScatter(ctx context.Context, client *tasks.Client) (millise
 	xs := tasks.DeclareVar[[]float64]("xs")
 	view := s.view(client, "scattered")
 	var last []float64
-	milliseconds, err = s.median(func() error {
-		last, lists = lists[0], lists[1:]
+	milliseconds, err = s.medianTime(func() error {
+		last = lists[0]
+		lists = lists[1:]
 		return xs.Scatter(ctx, view, last)
 	})
 	if err != nil {

@@ -21,8 +21,8 @@ import (
 type listedPackage struct {
 	ImportPath, Dir string
 	GoFiles         []string
-	ImportMap       map[string]string // the real paths of vendored imports
-	Module          struct{ Main bool }
+	ImportMap       map[string]string   // the real paths of vendored imports
+	Module          struct{ Main bool } // Main is true for the packages of farm
 }
 
 func main() {
@@ -32,31 +32,32 @@ func main() {
 	}
 }
 
-// checkAll checks a list in which each package follows those that it imports.
+// checkAll type-checks the packages in the output of "go list -deps -json". In that list, each
+// package follows those that it imports.
 func checkAll(list io.Reader) error {
 	checked := map[string]*types.Package{"unsafe": types.Unsafe}
-	files := token.NewFileSet()
+	fset := token.NewFileSet()
 	var errs []error
-	for in := json.NewDecoder(list); in.More(); {
-		var p listedPackage
-		if err := in.Decode(&p); err != nil {
+	for decoder := json.NewDecoder(list); decoder.More(); {
+		var pkg listedPackage
+		if err := decoder.Decode(&pkg); err != nil {
 			return err
 		}
-		if checked[p.ImportPath] == nil {
-			errs = append(errs, p.check(files, checked))
+		if checked[pkg.ImportPath] == nil {
+			errs = append(errs, pkg.check(fset, checked))
 		}
 	}
-	if len(errs) == 0 {
+	if len(errs) == 0 { // errs has an element for each checked package, also if that is nil
 		return errors.New(`the list has no packages: pass the output of "go list -deps -json"`)
 	}
 	return errors.Join(errs...)
 }
 
-// check adds the package to checked, and returns its errors.
-func (p listedPackage) check(files *token.FileSet, checked map[string]*types.Package) error {
+// check type-checks the package, adds it to the map checked, and returns its errors.
+func (p listedPackage) check(fset *token.FileSet, checked map[string]*types.Package) error {
 	var syntax []*ast.File
 	for _, name := range p.GoFiles {
-		f, err := parser.ParseFile(files, filepath.Join(p.Dir, name), nil, parser.SkipObjectResolution)
+		f, err := parser.ParseFile(fset, filepath.Join(p.Dir, name), nil, parser.SkipObjectResolution)
 		if err != nil {
 			return err
 		}
@@ -65,10 +66,10 @@ func (p listedPackage) check(files *token.FileSet, checked map[string]*types.Pac
 	var errs []error
 	config := types.Config{
 		IgnoreFuncBodies: !p.Module.Main,
-		Importer:         importer{p.ImportMap, checked},
+		Importer:         importer{vendored: p.ImportMap, checked: checked},
 		Error:            func(err error) { errs = append(errs, err) },
 	}
-	checked[p.ImportPath], _ = config.Check(p.ImportPath, files, syntax, nil) // errs has its error
+	checked[p.ImportPath], _ = config.Check(p.ImportPath, fset, syntax, nil) // errs has its error
 	return errors.Join(errs...)
 }
 
@@ -80,8 +81,8 @@ type importer struct {
 
 // Import implements types.Importer.
 func (i importer) Import(path string) (*types.Package, error) {
-	if p := i.checked[cmp.Or(i.vendored[path], path)]; p != nil {
-		return p, nil
+	if pkg := i.checked[cmp.Or(i.vendored[path], path)]; pkg != nil {
+		return pkg, nil
 	}
 	return nil, errors.New("the list lacks it")
 }

@@ -1,5 +1,6 @@
-// Package model has the receivers for the tests of methods. The build tag "first" selects its
-// version before an edit. It is not meant for users.
+// Package model is the program that the tests in chaos/methods run on a farm. Its types are the
+// receivers of the tested methods, and are not meant for users. The package has two versions, so
+// that tests can edit a program between two calls: the build tag "first" selects the earlier one.
 package model
 
 import (
@@ -12,21 +13,23 @@ import (
 	"time"
 )
 
-// Account has fields that are large, unexported, cyclic, shared and left out.
+// Account has fields that are hard to store: large, unexported, cyclic, shared and left out. A test
+// makes the same random calls on a farm and in plain Go, and compares the results of Describe. The
+// parameter n of these calls is an arbitrary number that varies their effect.
 type Account struct {
 	Balance int
 	Bonus   int
 	Large   []float64
 	Window  []float64 // a part of Large, or a copy
 	ByName  map[string]*Entry
-	last    *Entry // is also in ByName
+	last    *Entry // the newest entry of the ring, which is also in ByName
 	target  *int   // points to Balance or into an entry
 	Shapes  []Shape
 	Notes   Notes
 	rand    *rand.Rand
 	time    time.Time
 
-	total *float64 `farm:"-"` // of Large
+	total *float64 `farm:"-"` // caches the sum of Large; the tag keeps it from being stored
 }
 
 // Entry is an element of a ring.
@@ -35,7 +38,7 @@ type Entry struct {
 	next   *Entry
 }
 
-// Shape is an interface of the package.
+// Shape lets a field hold unexported types of the package in an interface.
 type Shape interface{ Area() int }
 
 type (
@@ -46,27 +49,29 @@ type (
 func (s square) Area() int { return int(s * s) }
 func (b *box) Area() int   { return b.width * b.height }
 
-// Open must be the first call.
+// Open initializes the account, and adds its first entry. It must be the first call.
 func (a *Account) Open(n int) int {
 	*a = Account{Large: make([]float64, 80_000), ByName: map[string]*Entry{}, rand: rand.New(rand.NewPCG(uint64(n), 1))}
-	a.Window, a.target = a.Large[10:20], &a.Balance
+	a.Window = a.Large[10:20]
+	a.target = &a.Balance
 	return a.Book(n)
 }
 
-// Book adds an entry.
+// Book adds an entry to the ring and to ByName, where it can replace an earlier entry.
 func (a *Account) Book(n int) int {
-	e := &Entry{Amount: n}
-	e.next = e
+	entry := &Entry{Amount: n}
+	entry.next = entry
 	if a.last != nil {
-		e.next, a.last.next = a.last.next, e
+		entry.next, a.last.next = a.last.next, entry
 	}
-	a.ByName[fmt.Sprint("e", n%7)], a.last = e, e
+	a.ByName[fmt.Sprint("e", n%7)] = entry
+	a.last = entry
 	a.time = a.time.Add(time.Duration(n) * time.Hour)
 	a.Notes.Text += fmt.Sprint(n % 10)
 	return len(a.ByName)
 }
 
-// Write writes through all aliases, in a goroutine.
+// Write writes through all aliases, in a goroutine. It returns the new sum of Large.
 func (a *Account) Write(n int) int {
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -101,7 +106,8 @@ func (a *Account) Draw(n int) int {
 	return a.Shapes[n%len(a.Shapes)].Area()
 }
 
-// Total returns the sum of Large from a cache.
+// Total returns the sum of Large from a cache. Its parameter only gives it the signature of the
+// other random calls.
 func (a *Account) Total(int) int {
 	if a.total == nil {
 		a.total = new(float64)
@@ -132,6 +138,7 @@ func (a *Account) Fail(way string, n int) error {
 	case "timeout":
 		time.Sleep(time.Hour)
 	case "unstorable":
+		// The method succeeds, but the farm cannot store a value of this unnamed type.
 		a.Shapes = append(a.Shapes, struct{ square }{})
 		return nil
 	}
@@ -140,10 +147,11 @@ func (a *Account) Fail(way string, n int) error {
 
 // Describe returns the whole state as text.
 func (a *Account) Describe() string {
-	amounts, large := map[string]int{}, map[int]float64{}
+	amounts := map[string]int{}
 	for name, e := range a.ByName {
 		amounts[name] = e.Amount
 	}
+	large := map[int]float64{} // the elements that are not 0, by index
 	for i, x := range a.Large {
 		if x != 0 {
 			large[i] = x

@@ -2,7 +2,10 @@
 
 package model
 
-// Notes is edited between two versions of the package.
+// This file has types as they are before an edit of the program, and second.go has them after it.
+// Tests store values with this version, and load them with the other.
+
+// Notes is a field of Account. In the second version, it gains the field Marks.
 type Notes struct{ Text string }
 
 // Mark does nothing in the first version.
@@ -10,7 +13,7 @@ func (a *Account) Mark(int) int { return 0 }
 
 func (n Notes) marks() []int { return nil }
 
-// Grown gains a field, and loses another.
+// Grown loses the field Gone in the second version, and gains another field.
 type Grown struct{ Kept, Gone int }
 
 // Step counts its calls.
@@ -20,20 +23,20 @@ func (g *Grown) Step() int {
 	return g.Kept
 }
 
-// Retyped changes the type of its field.
+// Retyped has a []byte instead of the string in the second version.
 type Retyped struct{ Data string }
 
-// Step sets the field to a text that is valid base64.
+// Step sets the field to valid base64, which a conversion through JSON would accept as a []byte.
 func (r *Retyped) Step() { r.Data = "abcd" }
 
-// Line is renamed, widens a number, and loses a field.
+// Line is called Posting in the second version, where Count is wider and Fax is dropped.
 type Line struct {
 	Count int32
 	Fax   string
 }
 
-// Ledger moves a field into an embedded struct, widens a number, and loses an index that shares
-// memory.
+// Ledger has fields that share memory: Lines, Last and Index. In the second version, Calls is a
+// float64, and Index is dropped.
 type Ledger struct {
 	Calls int
 	Lines []*Line
@@ -42,7 +45,7 @@ type Ledger struct {
 	Owner Owner
 }
 
-// Owner gets an embedded struct.
+// Owner has its field in an embedded struct in the second version.
 type Owner struct{ Street string }
 
 // Add adds a line, and describes the state.
@@ -50,6 +53,7 @@ func (l *Ledger) Add(count int32) []any {
 	l.Calls++
 	l.Owner.Street += "a"
 	l.Last = &Line{Count: count, Fax: "1"}
-	l.Lines, l.Index = append(l.Lines, l.Last), map[int]*Line{0: l.Last}
+	l.Lines = append(l.Lines, l.Last)
+	l.Index = map[int]*Line{0: l.Last}
 	return []any{l.Calls, l.Lines[0].Count, l.Owner.Street}
 }

@@ -9,21 +9,23 @@ import (
 	"time"
 )
 
+// These are the package-level variables whose values Keeper.Hold stores.
 var (
 	errEmpty = errors.New("empty")
-	errSold  = fmt.Errorf("sold: %w", io.EOF) // on the heap
+	errSold  = fmt.Errorf("sold: %w", io.EOF) // is allocated on the heap when the program starts
 	standard = Order{UnitPrice: 1}
 	units    = []string{"kg", "m"}
 	word     = regexp.MustCompile(`\w+`)
 )
 
-// Order is an input.
+// Order is the argument of Keeper.Total, which tests pass as JSON.
 type Order struct{ UnitPrice int }
 
-// Keeper stores values that come from package-level variables.
+// Keeper stores values that come from package-level variables. A farm refuses some of these values,
+// because their identity would be lost in another process.
 type Keeper struct{ Held any }
 
-// Hold stores the value with a name.
+// Hold stores the value of the named test case. A farm must refuse all cases except "ordinary".
 func (k *Keeper) Hold(name string) {
 	k.Held = map[string]any{
 		"wrapped":  fmt.Errorf("cart: %w", errEmpty),

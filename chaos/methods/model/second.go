@@ -2,7 +2,11 @@
 
 package model
 
-// Notes is edited between two versions of the package.
+// This file has the types of first.go after an edit of the program. Tests load values with this
+// version that the first one has stored. A field of type struct{} with the tag `farm:"-"` tells the
+// farm to drop the stored field of that name.
+
+// Notes is a field of Account. It has gained the field Marks.
 type Notes struct {
 	Marks []int
 	Text  string
@@ -16,29 +20,29 @@ func (a *Account) Mark(n int) int {
 
 func (n Notes) marks() []int { return n.Marks }
 
-// Grown has gained a field, and lost another.
+// Grown has gained the field Added, and lost the field Gone.
 type Grown struct{ Added, Kept int }
 
-// Step counts its calls.
+// Step changes both fields, and returns their sum.
 func (g *Grown) Step() int {
 	g.Kept++
 	g.Added += 10
 	return g.Kept + g.Added
 }
 
-// Retyped has changed the type of its field.
+// Retyped had a field of type string.
 type Retyped struct{ Data []byte }
 
 // Step returns the length of the field.
 func (r *Retyped) Step() int { return len(r.Data) }
 
-// Posting was called Line.
+// Posting was called Line. Its Count was an int32, and it has dropped Fax.
 type Posting struct {
 	Count float64
 	Fax   struct{} `farm:"-"`
 }
 
-// Ledger has a wider number, and no index.
+// Ledger has changed Calls from int to float64, and has dropped Index.
 type Ledger struct {
 	Calls float64
 	Lines []*Posting

@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// Tool has the methods for tests of single features.
+// Tool has the methods for tests of single features. Its fields cover many kinds of types. Those
+// with the tag `farm:"-"` are caches, which the farm does not store.
 type Tool struct {
 	mu     sync.Mutex
 	Rate   float64
@@ -19,22 +20,22 @@ type Tool struct {
 	Place  token.Position // cells cannot import its package
 	Pair   Pair[string]
 	Any    any
-	max    int
+	max    int // a stored counter with the name of a built-in function
 
 	calls int           `farm:"-"`
 	Done  chan struct{} `farm:"-"`
 }
 
-// Index has a cache below the receiver.
+// Index has a cache, Upper, that is nested in a field of the receiver.
 type Index struct {
 	List  []string
 	Upper func(string) string `farm:"-"`
 }
 
-// Pair is generic.
+// Pair gives Tool a field of a generic type.
 type Pair[T any] struct{ First, Second T }
 
-// Exact has values that JSON would change.
+// Exact is an argument and a result with values that a round trip through JSON would change.
 type Exact struct {
 	Numbers []float64
 	Any     any
@@ -42,7 +43,7 @@ type Exact struct {
 	hidden  string
 }
 
-// Hide returns the value with an unexported text.
+// Hide returns a copy of e with text in its unexported field.
 func (e Exact) Hide(text string) Exact {
 	e.hidden = text
 	return e
@@ -67,44 +68,45 @@ func (t *Tool) Load(path string) error {
 		return err
 	}
 	t.Words = Index{List: strings.Fields(string(text)), Upper: strings.ToUpper}
-	t.Place.Filename, t.Pair.First, t.Any = path, path, &Entry{Amount: 7}
+	t.Place.Filename, t.Pair.First = path, path
+	t.Any = &Entry{Amount: 7}
 	return os.WriteFile("loud.txt", []byte(t.Words.Upper(string(text))), 0o600)
 }
 
 // Scale returns a product of two fields.
 func (t *Tool) Scale(row, column int) float64 { return t.Rate * t.Points[row][column] }
 
-// Leak leaves a goroutine behind.
+// Leak leaves a goroutine behind, so a farm must fail the call.
 func (t *Tool) Leak() {
 	t.max++
 	go func() { time.Sleep(time.Hour) }()
 }
 
-// Two returns two values.
+// Two returns two values that are no errors, so a farm must refuse the call.
 func (t *Tool) Two() (int, int) { return 1, 2 }
 
-// Log cannot be kept.
+// Log is a receiver that a farm must refuse, because it cannot store an open file.
 type Log struct{ Outputs []struct{ File *os.File } }
 
 // Step must never run.
 func (*Log) Step() { panic("the method has run") }
 
-// Pipe cannot be kept.
+// Pipe is a receiver that a farm must refuse, because it cannot store a channel.
 type Pipe struct{ Events chan int }
 
 // Step must never run.
 func (*Pipe) Step() { panic("the method has run") }
 
-// Tree points to its own receiver.
+// Tree can point to the receiver itself, which a farm cannot store.
 type Tree struct {
 	Parent *Tree
 	Size   int
 }
 
-// Step creates that pointer.
+// Step makes the receiver point to itself, so a farm must fail the call.
 func (t *Tree) Step() { t.Parent = t }
 
-// Buffer has a field that is large enough for patches.
+// Buffer has a field that is so large that a worker reports only its changed pieces, as patches.
 type Buffer struct {
 	Data  []byte
 	calls int `farm:"-"`
