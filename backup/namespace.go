@@ -262,7 +262,7 @@ func (n *savedNamespace) askForChoice(due []*api.RestoredTimer) error {
 // timerList counts timers, and names the first ones with their times.
 func timerList(timers []*api.RestoredTimer) string {
 	var titles []string
-	for _, timer := range timers[:min(len(timers), kinds.NamedTimers)] {
+	for _, timer := range timers[:min(len(timers), kinds.MaxListedTimers)] {
 		method, at := "", ""
 		if timer.Task.Kind != "" { // a cell states no kind, and has no method
 			method = timer.Task.Work.GetCall()

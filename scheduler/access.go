@@ -187,7 +187,7 @@ func (s *State) FeedsHandlerOf(token *record.Token, dependency string) bool {
 		return t != nil && slices.Contains(t.Timing().After, dependency) && s.InputOf(t, dependency) != nil
 	}
 	for _, worker := range s.workers.All() {
-		runsHandlersOfToken := kinds.Hosted(worker.Has) && token.CoversHandlers(worker.Has).Code == record.OK
+		runsHandlersOfToken := kinds.HasHandlers(worker.Has) && token.CoversHandlers(worker.Has).Code == record.OK
 		if runsHandlersOfToken && slices.ContainsFunc(worker.Tasks, needsResult) {
 			return true
 		}
@@ -226,7 +226,7 @@ func (s *State) InputOf(dependent *record.Task, id string) *record.Task {
 func (s *State) permitsCall(token *record.Token, cmd *record.Submit) record.Result {
 	switch {
 	case cmd.Kind != record.Run || !cmd.CallsMethod() || cmd.Options.HasProgram():
-		return token.OnlyCalls()
+		return token.RefuseNonCall()
 	case !cmd.HasOnlyOptionsOfCallers():
 		return record.Refuse(record.Denied, "token %s has the role call, whose only options are the ID, queue, key, timeout, deadline and retention of a call", token.ID)
 	case record.IsScheduledID(cmd.ID): // the schedule would skip that run

@@ -267,7 +267,7 @@ func TestPassedWorkKeepsTheSandbox(t *testing.T) {
 	}
 	s.want(record.OK, s.admin, &record.RemoveToken{ID: guest})
 	s.want(record.OK, owner, &record.Retry{ID: "left"})
-	s.wantRequester("left", owner+kinds.WithOutsider)
+	s.wantRequester("left", owner+kinds.OutsiderSuffix)
 	s.want(record.OK, s.admin, &record.HandOverToken{From: guest, To: owner})
-	s.wantRequester(s.fire(), owner+kinds.WithOutsider)
+	s.wantRequester(s.fire(), owner+kinds.OutsiderSuffix)
 }

@@ -70,7 +70,7 @@ func TestOtherTokensLeaveTheirMark(t *testing.T) {
 			level   uint64
 			byGuest bool
 			suffix  string
-		}{{since.NotedOutsiders, true, kinds.WithOutsider}, {since.NotedOutsiders, false, ""}, {since.NotedOutsiders - 1, true, ""}} {
+		}{{since.NotedOutsiders, true, kinds.OutsiderSuffix}, {since.NotedOutsiders, false, ""}, {since.NotedOutsiders - 1, true, ""}} {
 			s, actor := farmWithGuest(t, c.level)
 			if !c.byGuest {
 				actor = s.admin
@@ -112,7 +112,7 @@ func TestHandOverLendsNoExemption(t *testing.T) {
 	s.want(record.OK, other, handOver)
 	s.want(record.Duplicate, other, handOver)
 	s.want(record.OK, s.admin, starts[""][0]) // does not make the work its own
-	s.wantRequester(s.fire(), s.admin+kinds.WithOutsider)
+	s.wantRequester(s.fire(), s.admin+kinds.OutsiderSuffix)
 	s.want(record.OK, s.admin, handOver)
 	s.wantRequester(s.fire(), s.admin)
 }
@@ -124,7 +124,7 @@ func TestHandlersLendNoExemption(t *testing.T) {
 		worker, want := s.admin, s.admin
 		if !own {
 			worker = s.create(record.Grant{Name: "w", Role: record.RoleWork, Queues: allNames, Handlers: allNames, Allow: []string{"command"}}, 0)
-			want += kinds.WithOutsider
+			want += kinds.OutsiderSuffix
 		}
 		has := []string{"handler:h"}
 		s.want(record.OK, worker, &record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 1, Has: has})

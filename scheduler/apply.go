@@ -36,7 +36,7 @@ func (s *State) Step(cmd record.Command) record.Result {
 	if r := record.FirstRefusal(s.checkDiskSpace(spec, cmd), s.checkMemory(spec, cmd)); r.Code != record.OK {
 		return r
 	}
-	if r := s.blobs.CanHold(spec.heldOptions(s, cmd), s.Level); r.Code != record.OK {
+	if r := s.blobs.HoldAllowed(spec.heldOptions(s, cmd), s.Level); r.Code != record.OK {
 		return r
 	}
 	// Call the rule of the command.
@@ -60,12 +60,12 @@ func (s *State) Step(cmd record.Command) record.Result {
 		r = s.purge(cmd)
 	case *record.Return:
 		s.correctWorkerEnd(cmd)
-		s.homeWorkers.FollowReturn(cmd, s.moment())
+		s.homeWorkers.OnTasksReturned(cmd, s.moment())
 		r = s.returnAttempts(cmd)
 	case *record.WorkerUp:
 		r = s.workerUp(cmd)
 	case *record.WorkerLost:
-		s.homeWorkers.FollowLoss(cmd, s.moment())
+		s.homeWorkers.OnWorkerLost(cmd, s.moment())
 		r = s.loseResumably(cmd.Worker, func() record.Result { return s.workerLost(cmd) })
 	case *record.WorkerSilent:
 		r = s.loseResumably(cmd.Worker, func() record.Result { return s.workerSilent(cmd) })
@@ -167,9 +167,9 @@ func (s *State) Step(cmd record.Command) record.Result {
 		}
 		spec.reviewAfter(s, cmd) // moves the transactions that have lost or gained their last worker
 		// The rules of loops react to the command.
-		s.homeWorkers.FollowObstacles(cmd, s.moment())
-		s.cutter.FollowCommand(cmd, s.moment())
-		s.slotReservations.FollowCommand(cmd, s.moment())
+		s.homeWorkers.HandleStoreObstacles(cmd, s.moment())
+		s.cutter.AfterCommand(cmd, s.moment())
+		s.slotReservations.AfterCommand(cmd, s.moment())
 	}
 	s.assignReady()
 	s.blobs.Chunks.RemoveOrphans()
@@ -208,7 +208,7 @@ func (s *State) checkPause(spec commandSpec, cmd record.Command) record.Result {
 	drop, isSubmit := cmd.(*record.Submit)
 	if isSubmit && !s.retention.IsRepetition(drop, s.Level) && s.hasTasksAhead(drop.Namespace) {
 		const text = `the farm is paused, so the tasks of %s cannot finish first: see "farm task list --ns %[1]s"`
-		return record.Crowded(text, drop.Namespace)
+		return record.RefuseTemporarily(text, drop.Namespace)
 	}
 	return record.Result{Code: record.OK}
 }
@@ -218,7 +218,7 @@ func (s *State) checkDiskSpace(spec commandSpec, cmd record.Command) record.Resu
 	if s.fullReason == "" || !spec.addsData(s, cmd) {
 		return record.Result{Code: record.OK}
 	}
-	return record.Crowded("the farm takes no new work: %s", s.fullReason)
+	return record.RefuseTemporarily("the farm takes no new work: %s", s.fullReason)
 }
 
 // checkMemory refuses a command that adds to a backlog while the memory is full.

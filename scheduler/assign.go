@@ -102,7 +102,7 @@ func (s *State) enqueueNamespace(ns *record.Namespace) {
 // addCandidate lets a task start as soon as a worker and the limits allow it.
 func (s *State) addCandidate(task *record.Task) {
 	s.placement.Enqueue(&task.Placing, task.Priority, task.Place())
-	s.homeWorkers.FollowCandidate(task, s.Level)
+	s.homeWorkers.TrackIfBound(task, s.Level)
 }
 
 // assignReady does all work that the current command has left, and assigns every task that can
@@ -203,7 +203,7 @@ func (s *State) assignCandidates() (hasLeftWork bool) {
 			// Prefer a worker that lives until the task or its round is expected to end.
 			Until: max(task.NeededUntil(s.Clock), s.steps.RoundUntil(task, s.Clock)),
 		}
-		s.slotReservations.Guide(task, ns, &prefer)
+		s.slotReservations.AdjustPreference(task, ns, &prefer)
 		chosen := s.placement.Take(next, prefer) // the task is no longer a candidate
 		chosen = s.namespaces.PreferHomeWorker(ns, task, chosen, prefer, s.Level)
 		if chosen == nil {
@@ -230,7 +230,7 @@ func (s *State) tryAssign(task *record.Task, ns *record.Namespace, chosen *place
 	case s.steps.HasWorkingCopy(task):
 		// Only the worker with the working copy can run the task, whichever was chosen.
 		hasLeftWork = !s.placeOnWorkingCopy(ns, task)
-		s.slotReservations.FollowAssignment(task)
+		s.slotReservations.AfterAssignment(task)
 	case s.steps.MisplacesWorkingCopy(task, worker):
 		// The worker cannot keep a working copy.
 		s.steps.AbandonStoreInterval(s.steps.StepOf(task), s.Clock)
@@ -261,7 +261,7 @@ func (s *State) tryAssign(task *record.Task, ns *record.Namespace, chosen *place
 		s.returnToNamespaceQueues(task)
 	case ns != nil:
 		s.placeNamespace(ns, worker)
-		s.slotReservations.FollowAssignment(task)
+		s.slotReservations.AfterAssignment(task)
 	default:
 		s.assign(task, worker, false /* shared */)
 	}
@@ -392,9 +392,9 @@ func (s *State) carryOut(ns *record.Namespace, task *record.Task) {
 		}
 		if r.Code == record.OK {
 			s.remarkOnRequests(task)
-			s.receipts.FollowReplacement(ns, task, &delta, s.Level)
+			s.receipts.BeforeRestoreOrFork(ns, task, &delta, s.Level)
 			s.applyDelta(ns, task, &delta)
-			s.receipts.FollowImport(ns, task, imported)
+			s.receipts.AfterImport(ns, task, imported)
 			loops.FinishUndo(&s.namespaces, ns, task, &s.steps, s.moment())
 			s.remarkOnContent(task)
 		}
@@ -413,8 +413,8 @@ func (s *State) carryOut(ns *record.Namespace, task *record.Task) {
 func (s *State) clearNamespace(ns *record.Namespace, remover *record.Task) {
 	if ns.Exists() {
 		s.updateMarkers(ns, remover, s.steps.RemovalOfMarked(ns.Name))
-		s.gate.FollowRemoval(ns, remover, s.moment())
-		record.LaterEventList{Rec: s.rec}.NoteRemoval(ns.Name, s.moment())
+		s.gate.BeforeRemoval(ns, remover, s.moment())
+		record.LaterEventList{Rec: s.rec}.RecordRemoval(ns.Name, s.moment())
 		s.blocked.MarkChanged(ns.Name)
 	}
 	removed := record.Effect{Kind: record.NamespaceRemoved, Namespace: ns.Name}
@@ -441,7 +441,7 @@ func (s *State) clearNamespace(ns *record.Namespace, remover *record.Task) {
 // transactions. So it calls touch only for the transactions whose records change.
 func (s *State) takePlaces(task *record.Task) {
 	s.recordAbsent(task)
-	task.Stranded = task.Strands(s.Level)
+	task.Stranded = task.ShouldBeStranded(s.Level)
 	if task.Stranded {
 		if task.Condition() != (record.Condition{}) { // tasks with the same condition must not wait for it
 			s.blocked.DropCondition(task)
@@ -501,7 +501,7 @@ func (s *State) enqueueIfFirst(task *record.Task) {
 		return
 	}
 	switch {
-	case task.Reserves() && s.Level >= since.Reservations:
+	case task.IsOpenReservation() && s.Level >= since.Reservations:
 		// The client of this Commit has yet to send the Body, and holds the namespaces until then.
 		if !task.Granted() {
 			task.Options.Sharing.Granted = true

@@ -119,7 +119,7 @@ func (s *State) valuesOfRecord(prefix, name string, b []byte) (user string, valu
 		}
 		return "the store of namespace " + member, values
 	case undoPrefix, record.SavedPrefix:
-		for _, item := range namespaces.MustUndo(b).Previous {
+		for _, item := range namespaces.MustDecodeUndo(b).Previous {
 			values = append(values, item.Manifest)
 		}
 		return "the history of namespace " + namespace, values
@@ -139,7 +139,7 @@ func (s *State) valuesOfRecord(prefix, name string, b []byte) (user string, valu
 // keptValues returns the values in chunks that a task keeps. Some elements can be nil.
 func keptValues(task *record.Task, checkpoints *blobs.Checkpoints) []*chunk.Manifest {
 	values := append(checkpoints.FilesOf(task.ID), task.LargeResult, task.OutputFiles())
-	if task.Holds() {
+	if task.HoldsAttachments() {
 		values = append(values, task.Options.Attached.Manifests()...)
 	}
 	if task.Kind == record.PatchChunks && !task.State.Final() {

@@ -129,7 +129,7 @@ func recountBulk(b *bulk) error {
 		b.state.StoredItems(name, 0, func(it record.Item, _ uint64) { add(it) })
 	}
 	b.state.rec.Scan("u/", "", func(_ string, rec []byte) bool {
-		for _, it := range namespaces.MustUndo(rec).Previous {
+		for _, it := range namespaces.MustDecodeUndo(rec).Previous {
 			add(it)
 		}
 		return true
@@ -339,7 +339,7 @@ func checkParts(s *State) error {
 		s.StoredItems(name, 0, func(it record.Item, _ uint64) { add(it.Manifest) })
 	}
 	s.rec.Scan("u/", "", func(_ string, rec []byte) bool {
-		for _, it := range namespaces.MustUndo(rec).Previous {
+		for _, it := range namespaces.MustDecodeUndo(rec).Previous {
 			add(it.Manifest)
 		}
 		return true
@@ -355,7 +355,7 @@ func checkParts(s *State) error {
 	}
 	files := s.liveHolds()
 	s.rec.Scan("t/", "", func(_ string, rec []byte) bool {
-		t := record.MustTask(rec)
+		t := record.MustDecodeTask(rec)
 		add(t.LargeResult)
 		files.addTask(t)
 		return true

@@ -182,7 +182,7 @@ func checkFiles(s *State) error {
 	held := s.liveHolds()
 	for _, t := range s.Finished("", "", record.MaxFinished) {
 		held.addTask(t)
-		if t.State == record.Succeeded && t.Holds() {
+		if t.State == record.Succeeded && t.HoldsAttachments() {
 			return fmt.Errorf("task %s has succeeded, and holds its attachments", t.ID)
 		}
 	}
@@ -598,11 +598,11 @@ func TestArgumentsOfMessages(t *testing.T) {
 	s.want(record.Missing, "", success("sender", message))
 	s.want(record.OK, "", uploadOf("weights"))
 	s.want(record.OK, "", success("sender", message))
-	if !mustLoad(s.state.settled()).Task("m").Holds() {
+	if !mustLoad(s.state.settled()).Task("m").HoldsAttachments() {
 		t.Error("the waiting message does not hold its arguments")
 	}
 	s.want(record.OK, "", success("m"))
-	if err := checkFiles(s.state); err != nil || s.state.Task("m").Holds() {
+	if err := checkFiles(s.state); err != nil || s.state.Task("m").HoldsAttachments() {
 		t.Errorf("the delivered message still holds its arguments, or: %v", err)
 	}
 }

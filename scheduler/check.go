@@ -149,7 +149,7 @@ func (h heldFiles) add(list ...*chunk.Manifest) {
 }
 
 func (h heldFiles) addTask(task *record.Task) {
-	if task.Holds() {
+	if task.HoldsAttachments() {
 		h.add(task.Options.Attached.Manifests()...)
 	}
 	if m := task.OutputFiles(); m != nil {

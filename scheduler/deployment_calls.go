@@ -211,8 +211,8 @@ func (s *State) continueCancellations() {
 	}
 }
 
-// StillCancels reports whether later log entries will cancel more tasks because of a command that
+// HasPendingCancellations reports whether later log entries will cancel more tasks because of a command that
 // the state has applied.
-func (s *State) StillCancels(cmd record.Command) bool {
+func (s *State) HasPendingCancellations(cmd record.Command) bool {
 	return commandSpecOf(cmd).stillContinues(s, cmd)
 }

@@ -266,7 +266,7 @@ func TestEarlierWorkRunsTheDeployedCode(t *testing.T) {
 	s.send("first", timer("timer", "old-1"), methodCall("failed", "old-2", "A.Pay", ""), methodCall("running", "old-4", "A.Pay", ""))
 	s.report("failed", record.Complete{Status: record.Permanent})
 	s.want(record.OK, s.admin, methodCall("newer", "old-1", "A.Pay", "v2"))
-	if got := s.state.OtherCode(s.state.Task("newer")); got != "timer" {
+	if got := s.state.MessageWithOtherProgram(s.state.Task("newer")); got != "timer" {
 		t.Errorf("the message with other code is %q, want the timer", got)
 	}
 	before := *s.state.Task("running")

@@ -68,9 +68,9 @@ func (s *State) raiseLevel(cmd *record.RaiseLevel) record.Result {
 		s.placement.SetExact()
 	}
 	s.workers.MarkHomesChanged()
-	s.namespaces.AdaptLarge(s.Level)
+	s.namespaces.UpdateLargeThreshold(s.Level)
 	if s.Level >= since.ClientFolders {
-		s.workers.SeekFolders(s.Level)
+		s.workers.EnableFolderSearch(s.Level)
 	}
 	if reaches(since.OwnAllocations) {
 		s.placement.ShareAllocations()

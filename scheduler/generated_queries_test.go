@@ -73,7 +73,7 @@ func (h *history) queryAll(s *State, token *Token) map[string]any {
 	}
 	for _, t := range append(tasks, s.Finished("", "", 10)...) {
 		note("task "+t.ID, s.WaitsFor(t), t.QueuedIn(), t.ReadCauses(), t.ReadEarlier(), t.StoredBytes(), t.Requester(), s.RunAt(t),
-			pair(s.CheckpointsOf(t.ID)), t.DuplicateSubtasks(), t.State == Running && s.OtherCode(t) != "", s.Superseded(t), t.FailedBeside(),
+			pair(s.CheckpointsOf(t.ID)), t.DuplicateSubtasks(), t.State == Running && s.MessageWithOtherProgram(t) != "", s.Superseded(t), t.FailedBeside(),
 			token != nil && s.FeedsHandlerOf(token, t.ID), s.AwaitsConsent(t, s.Clock), s.LendingAllowed(h.actor, &Retry{ID: t.ID}))
 	}
 	return answers

@@ -223,7 +223,7 @@ func (h *history) receiveFiles() bool {
 // freeFiles is a leader whose disk is low. No bundle that nobody has received may go.
 func (h *history) freeFiles() bool {
 	h.nextEntry() // loop histories can expire at its beginning
-	if !h.s.FilesCanGiveWay(h.s.Clock) {
+	if !h.s.CanFreeFiles(h.s.Clock) {
 		return false
 	}
 	before := h.unreceivedBundles()

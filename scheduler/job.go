@@ -30,7 +30,7 @@ func (s *State) openJob(cmd *record.OpenJob) record.Result {
 	case s.BeingRemoved(cmd.ID):
 		return record.Refuse(record.Conflict, "an earlier job %s is being removed: try again when that has ended", cmd.ID)
 	case s.jobs.CountOpen() >= record.MaxJobs:
-		return record.Crowded("%d jobs are open, which is the limit", s.jobs.CountOpen())
+		return record.RefuseTemporarily("%d jobs are open, which is the limit", s.jobs.CountOpen())
 	}
 	if r := record.FirstRefusal(s.jobWorkAllowed(cmd), s.pipelines.OpenAllowed(cmd, s.Level)); r.Code != record.OK {
 		return r
@@ -212,7 +212,7 @@ func (s *State) finishJobIfDone(job *record.Job) {
 	s.retention.RetainJob(job, size, s.moment())
 	s.emit(record.Effect{Kind: record.JobEnded, Job: job})
 	if s.pipelines.IsHeld(job.ID) { // a later job of a pipeline may wait for it
-		s.dependencies.Announce(job, s.Order, &s.pending.Ended)
+		s.dependencies.QueueJobEvent(job, s.Order, &s.pending.Ended)
 	}
 }
 

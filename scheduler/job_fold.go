@@ -134,7 +134,7 @@ func (s *State) continueJobs() {
 				s.jobsToContinue[job.ID] = true
 			} else {
 				// Wake the tasks that wait for the digest.
-				s.dependencies.Announce(job, s.Order, &s.pending.Ended)
+				s.dependencies.QueueJobEvent(job, s.Order, &s.pending.Ended)
 			}
 		}
 		// followUp cancels the next tasks of the job, if it has given up any.

@@ -39,7 +39,7 @@ func (s *State) replace(cmd *record.Replace) record.Result {
 	if r := record.FirstRefusal(s.replaceAllowed(cmd, task), cmd.ContinuedAllowed(s.Level)); r.Code != record.OK {
 		return r
 	}
-	requires, r := s.queues.Resized(cmd, task, s.Level) // nil unless the retry changes the resources
+	requires, r := s.queues.ResizedRequirements(cmd, task, s.Level) // nil unless the retry changes the resources
 	if r.Code != record.OK {
 		return r
 	}
@@ -83,7 +83,7 @@ func (s *State) replaceAllowed(cmd *record.Replace, task *record.Task) record.Re
 		return record.Refuse(record.Invalid, "task %s is a change of a namespace: it cannot be replaced", task.ID)
 	}
 	if s.tasks.Len()+len(cmd.Items)+1 > maxLive(s.Level) { // 1 for a fold task
-		return record.Crowded("%d tasks are waiting or running, the limit is %d", s.tasks.Len(), maxLive(s.Level))
+		return record.RefuseTemporarily("%d tasks are waiting or running, the limit is %d", s.tasks.Len(), maxLive(s.Level))
 	}
 	if task.Options != nil {
 		if r := s.queues.TaskAllowed(task.Options, s.Level); r.Code != record.OK {
@@ -91,7 +91,7 @@ func (s *State) replaceAllowed(cmd *record.Replace, task *record.Task) record.Re
 		}
 	}
 	if ns := s.namespaces.Get(task.Namespace); ns != nil && len(ns.Tasks)+len(cmd.Items) > record.MaxNamespaceQueue {
-		return record.Crowded("%d tasks wait in namespace %s, the limit is %d", len(ns.Tasks), ns.Name, record.MaxNamespaceQueue)
+		return record.RefuseTemporarily("%d tasks wait in namespace %s, the limit is %d", len(ns.Tasks), ns.Name, record.MaxNamespaceQueue)
 	}
 	for _, item := range cmd.Items {
 		if len(item.Body) > record.MaxBodyBytes {

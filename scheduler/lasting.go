@@ -232,7 +232,7 @@ func jobAsLasting(job *record.Job) lastingWork {
 
 func taskAsLasting(task *record.Task) lastingWork {
 	work := lastingWork{kind: lastingTask, name: task.ID, by: task.By, task: task}
-	if task.Holds() {
+	if task.HoldsAttachments() {
 		work.held = task.Options.Attached
 	}
 	return work

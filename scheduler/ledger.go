@@ -44,10 +44,10 @@ func (v Ledgers) SetAt(cmd *record.Submit) int64 {
 	return v.book.SetAt(cmd)
 }
 
-// Governs reports whether only the receipts can tell if the change of a finished task that sets a
+// IsDecidedByReceipts reports whether only the receipts can tell if the change of a finished task that sets a
 // variable still counts as done. That is so if the task has not succeeded, or has lost its receipt.
-func (v Ledgers) Governs(task *record.Task) bool {
-	return v.book.Governs(task)
+func (v Ledgers) IsDecidedByReceipts(task *record.Task) bool {
+	return v.book.IsDecidedByReceipts(task)
 }
 
 // Export returns the receipts of a namespace for its copy, or nil if it has none.
@@ -60,9 +60,9 @@ func (v Ledgers) ExportPage(namespace string, page []byte, size int, token *reco
 	return v.book.ExportPage(namespace, page, size, token)
 }
 
-// AnewAfterEdit returns the advice to remove the namespaces and start again, for a command whose ID
+// RestartAdvice returns the advice to remove the namespaces and start again, for a command whose ID
 // belongs to other work. It returns nil unless that work has a receipt in one of the namespaces,
 // because only then does their removal free the ID.
-func (v Ledgers) AnewAfterEdit(id string, namespaces []string) *record.Anew {
-	return v.book.AnewAfterEdit(id, namespaces)
+func (v Ledgers) RestartAdvice(id string, namespaces []string) *record.Anew {
+	return v.book.RestartAdvice(id, namespaces)
 }

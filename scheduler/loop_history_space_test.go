@@ -76,7 +76,7 @@ func TestReceivedFilesGiveWayOldestFirst(t *testing.T) {
 	s.wantFrames(all, "l2 l3 m3 l4 m4")
 	s.do(&record.FreeFiles{Bytes: 1 << 30})
 	s.wantFrames(all, "l3 l4 m4")
-	if s.state.FilesCanGiveWay(s.now) {
+	if s.state.CanFreeFiles(s.now) {
 		t.Error("the leader would keep asking for space")
 	}
 
@@ -96,7 +96,7 @@ func TestLastPartsGiveWayOnlyOnFullDisks(t *testing.T) {
 	s.do(&record.SetFull{Reason: "n1"})
 	s.do(&record.FreeFiles{Bytes: 1 << 30})
 	s.wantFrames("l1 l2 m1", "l2 m1") // the client has yet to read the part
-	if s.state.FilesCanGiveWay(s.now) || !s.state.FilesCanGiveWay(s.now+retention.LastPartsTime) {
+	if s.state.CanFreeFiles(s.now) || !s.state.CanFreeFiles(s.now+retention.LastPartsTime) {
 		t.Error("the leader does not ask again at the right time")
 	}
 	s.wait(retention.LastPartsTime)

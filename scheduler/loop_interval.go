@@ -42,7 +42,7 @@ func (s *State) assignBound() (hasLost bool) {
 		farmAllows := s.assignsTasks() || (s.homeWorkers.PassesFullDisks(s.Level) && !s.pause.on)
 		queueAllows := s.placement.IsWithinLimits(&task.Placing) || s.homeWorkers.PassesQueue(task, s.Level)
 		if !farmAllows || !queueAllows || s.awaitsPendingChange(task) {
-			s.homeWorkers.FollowCandidate(task, s.Level) // puts it back on the list
+			s.homeWorkers.TrackIfBound(task, s.Level) // puts it back on the list
 			continue
 		}
 		s.placement.Dequeue(&task.Placing)

@@ -89,9 +89,9 @@ func (s *State) LoopsBySpace(token *record.Token, onlyClosed bool, limit int) (i
 	return s.steps.LoopsBySpace(token, onlyClosed, limit)
 }
 
-// FilesCanGiveWay reports whether the command FreeFiles would remove files at a log time. It
+// CanFreeFiles reports whether the command FreeFiles would remove files at a log time. It
 // removes those files of loops that a client has received.
-func (s *State) FilesCanGiveWay(now int64) bool {
+func (s *State) CanFreeFiles(now int64) bool {
 	at := s.moment()
 	at.Now = max(at.Now, now)
 	return s.retention.CanFreeFiles(s.fullReason != "", at)

@@ -154,7 +154,7 @@ func (s *State) canStartNow(task *record.Task) bool {
 	}
 	// No limit may hold the task back, and the tasks before it must fit into one share.
 	tasksPerShare := int(s.backlogShare()/record.TaskMemory) + 1
-	return s.placement.Flows(demand, min(fewCandidates, tasksPerShare))
+	return s.placement.WouldStartSoon(demand, min(fewCandidates, tasksPerShare))
 }
 
 // largeBacklogOfReport returns a large backlog or pool of long-lived memory that the success of a

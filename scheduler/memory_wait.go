@@ -32,7 +32,7 @@ const (
 // take effect now. It returns nil if the report can take effect.
 func (s *State) memoryWaitFor(task *record.Task, report *record.Complete, children []*record.Submit) *record.MemoryWait {
 	// A report also waits if its subtasks go where too many failed tasks await a retry or removal.
-	if wait := s.retention.WaitForRepairs(task, children); wait != nil {
+	if wait := s.retention.RepairWaitOf(task, children); wait != nil {
 		return wait
 	}
 	if !s.reserveIsUsed() {

@@ -100,7 +100,7 @@ func pauseRefuses[C record.Command](*State, C) pauseRule { return refusedInPause
 func pauseRemoves[C record.Command](*State, C) pauseRule { return removesInPause }
 
 func refuseInPause() record.Result {
-	return record.Crowded(`the farm is paused after a restore, and takes no new work or data until "farm restore --unpause"`)
+	return record.RefuseTemporarily(`the farm is paused after a restore, and takes no new work or data until "farm restore --unpause"`)
 }
 
 // putsOff reports whether a background operation must wait for the end of the pause. A removal,

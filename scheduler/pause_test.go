@@ -231,7 +231,7 @@ func TestRemovalsInAPause(t *testing.T) {
 		s.wait(record.Second)
 		s.do(c)
 		s.reload()
-		if n := s.state.catchUp(); n < 1 || s.state.StillCancels(c) {
+		if n := s.state.catchUp(); n < 1 || s.state.HasPendingCancellations(c) {
 			t.Fatalf("%T has taken %d further entries, and is not complete", c, n)
 		}
 	}

@@ -53,7 +53,7 @@ func (s *State) awaitsEarlier(task *record.Task) bool {
 	// The task succeeds with the result of the earlier one.
 	byDefault := !task.Options.Fingerprint.KeepsFiles // its client has not asked for the files
 	s.blobs.KeepOutputFiles(task, earlier.OutputFiles(), byDefault, s.Clock)
-	s.jobs.PassResult(earlier, task, s.Level)
+	s.jobs.ReuseResult(earlier, task, s.Level)
 	s.finish(task, record.Succeeded, bytes.Clone(earlier.Outcome))
 	return true
 }

@@ -40,7 +40,7 @@ func (s *State) TaskWithPrefix(namespace, prefix string) *record.Task {
 	}
 	var finished *record.Task
 	s.rec.Scan(finishedTaskPrefix+prefix, "", func(_ string, b []byte) bool {
-		if task := record.MustTask(b); task.Namespace == namespace {
+		if task := record.MustDecodeTask(b); task.Namespace == namespace {
 			finished = task
 		}
 		return false

@@ -198,7 +198,7 @@ func (s *State) outputsAllowed(task *record.Task, report *record.Complete, succe
 		return nil, r
 	}
 	// Replies and named timers get the bindings that tie them to their object.
-	submits, r := s.retention.BoundSubmits(task, report, s.Level)
+	submits, r := s.retention.SubmitsWithBindings(task, report, s.Level)
 	if r.Code != record.OK {
 		return nil, r
 	}
@@ -211,7 +211,7 @@ func keepsFailedFiles(task *record.Task, report *record.Complete, level uint64) 
 	if report.Files == nil || level < since.AccountedFiles {
 		return false
 	}
-	return task.EndsWith(report.Status)
+	return task.FailsForGoodOn(report.Status)
 }
 
 // carryOutVerdict ends a running attempt. ns is the namespace in which it has run, or nil.
@@ -263,9 +263,9 @@ func (s *State) applyDelta(ns *record.Namespace, task *record.Task, delta *recor
 	}
 	// The markers come first, because UpdateUndoLog marks the namespace as changed by the step.
 	s.updateMarkers(ns, task, delta)
-	s.receipts.FollowChange(ns, task, delta)
+	s.receipts.BeforeChange(ns, task, delta)
 	s.steps.UpdateUndoLog(&s.namespaces, ns, task, delta, &s.counters)
-	s.gate.FollowChange(ns, task, delta, s.moment())
+	s.gate.BeforeChange(ns, task, delta, s.moment())
 	s.namespaces.Apply(ns, task.ID, delta, s.Clock)
 	s.blocked.MarkChanged(ns.Name)
 }
@@ -410,7 +410,7 @@ func (s *State) finish(task *record.Task, final record.TaskState, outcome []byte
 	task.RecallCauses() // reads them from the disk now, because waiting clients do not have the lock
 	s.markReplied(task)
 	s.retention.Bindings().MarkEnded(task)
-	s.steps.FollowEnd(task, s.Clock)
+	s.steps.OnTaskEnded(task, s.Clock)
 	s.leaveStep(task)
 	s.memory.Count(task)
 
@@ -418,7 +418,7 @@ func (s *State) finish(task *record.Task, final record.TaskState, outcome []byte
 	switch final {
 	case record.Succeeded:
 		s.ended.succeeded++
-		s.receipts.FollowSuccess(task)
+		s.receipts.RecordSuccess(task)
 	case record.Failed:
 		isOutdated := s.Level >= since.OutdatedUncounted && task.Outdated()
 		if !isOutdated && !task.OnlySkipped() {
@@ -557,7 +557,7 @@ func (s *State) storeFinished(task *record.Task) {
 	isSpent := task.IsSpentMessage() && !s.dependencies.HasDependents(task.ID) && task.Options.Binding == nil
 	if task.State == record.Succeeded {
 		// The success can speak against the retry of an earlier failure.
-		record.LaterEventList{Rec: s.rec}.NoteSuccess(task, s.Level)
+		record.LaterEventList{Rec: s.rec}.RecordSuccess(task, s.Level)
 	}
 	if task.IsVoid() || isSpent {
 		s.blobs.Chunks.Unpin(task.LargeResult)

@@ -19,7 +19,7 @@ func checkRetained(s *State) error { return s.retention.CheckInvariants(s.Clock)
 func checkParkedCounts(s *State) error {
 	are := map[string]uint64{}
 	s.rec.Scan("t/", "", func(_ string, rec []byte) bool {
-		if t := record.MustTask(rec); t.Parked() {
+		if t := record.MustDecodeTask(rec); t.Parked() {
 			name, _ := namesOf(t)
 			are[name]++
 		}

@@ -246,7 +246,7 @@ func (s *State) beginStoreInterval(step *loops.Step) {
 // obstacleToStoreInterval returns the reason why the next round of a loop must not run on working
 // copies.
 func (s *State) obstacleToStoreInterval(step *loops.Step) loops.StoreCause {
-	if cause := s.homeWorkers.ThreatTo(step, &s.access, s.moment()); cause != loops.NoCause {
+	if cause := s.homeWorkers.EarlyStoreCause(step, &s.access, s.moment()); cause != loops.NoCause {
 		return cause
 	}
 	if s.memoryIsFull() {
@@ -270,7 +270,7 @@ func (s *State) obstacleToStoreInterval(step *loops.Step) loops.StoreCause {
 			return loops.ByDrainingWorker
 		}
 	}
-	return step.SlotReservation.Wish(s.Clock) // its reserved slots can be a cause too
+	return step.SlotReservation.EarlyStoreCause(s.Clock) // its reserved slots can be a cause too
 }
 
 // considerFastPath lets the tasks of a round that has just begun open a fast-path run, if they can.
@@ -314,7 +314,7 @@ func (s *State) createParts(step *loops.Step) {
 		if beginsRound && s.memoryIsFull() && s.addsToBacklog(part) {
 			r = s.refuseForMemory(step.By)
 		}
-		if !s.steps.MayCreatePart(step, r, s.Clock) {
+		if !s.steps.RecordPartCheck(step, r, s.Clock) {
 			return
 		}
 		// The parts of the last stored round stay during a store interval. If the interval is lost,
@@ -397,7 +397,7 @@ func (s *State) linkToStep(task *record.Task, cmd *record.Submit, parent *record
 		task.RecordSending(parent.Namespace, !step.CanRestore(parent), s.Level)
 		if step.IsLoop() {
 			step.LendOptions(task, s.Level)
-			step.FollowMessage(task, s.Level)
+			step.OnNewMessage(task, s.Level)
 			s.homeWorkers.StoreBeforePausedMessage(step, task, s.Level)
 			step.CountFastPathSupersteps(task, parent)
 			s.deferredTasks.KeepOrderOfSending(task)
@@ -522,7 +522,7 @@ func (s *State) advanceStore(step *loops.Step) {
 		if r.Code == record.OK && s.Task(storeTask.ID) != nil {
 			r = record.Refuse(record.Conflict, "another task has the ID %s", storeTask.ID)
 		}
-		if !s.steps.MayCreatePart(step, r, s.Clock) {
+		if !s.steps.RecordPartCheck(step, r, s.Clock) {
 			return
 		}
 		s.createPart(step, storeTask)
@@ -561,7 +561,7 @@ func (s *State) decideStore(step *loops.Step) {
 	batch := s.newBatch()
 	children := make([][]*record.Submit, len(held))
 	for i, effect := range held {
-		submits, r := s.retention.BoundSubmits(effect.Sender, effect.Report, s.Level)
+		submits, r := s.retention.SubmitsWithBindings(effect.Sender, effect.Report, s.Level)
 		if r.Code == record.OK {
 			children[i], r = batch.admit(effect.Sender, submits)
 		}

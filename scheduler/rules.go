@@ -259,5 +259,5 @@ var uploadRules = rules[*record.Upload]{
 // running attempt needs it for its report.
 func (s *State) uploadAdds(cmd *record.Upload) bool {
 	_, exists := s.blobs.Chunks.Count(cmd.Hash)
-	return !exists && !s.blobs.UploadsWhenFull(cmd.Owner, &s.workers, s.Level)
+	return !exists && !s.blobs.AcceptsUploadWhenFull(cmd.Owner, &s.workers, s.Level)
 }

@@ -45,7 +45,7 @@ func (s *State) startSecond(task *record.Task, worker *record.Worker) {
 // joinSecond tells the placement about a second attempt. It is never a candidate, so it has no
 // needs.
 func (s *State) joinSecond(task, second *record.Task) {
-	task.DescribeSecond(second)
+	task.CopyToSecondAttempt(second)
 	second.Placing.Owner = second
 	s.placement.Join(&second.Placing, s.jobs.LimitsOf(task, s.Level))
 	s.secondAttempts++

@@ -212,7 +212,7 @@ func Load(rec record.Records) (*State, error) {
 	each(liveTaskPrefix, func(b []byte) error {
 		task, problem := record.DecodeTask(b)
 		if problem == nil {
-			task.LeaveRecord() // copies its bytes out of the record
+			task.CloneBuffers() // copies its bytes out of the record
 			live = append(live, task)
 		}
 		return problem
@@ -370,7 +370,7 @@ func (s *State) loadTask(task *record.Task) error {
 
 // loadPlaces adds a transaction to its namespace queues while the state is loaded.
 func (s *State) loadPlaces(task *record.Task) error {
-	task.Stranded = task.Strands(s.Level)
+	task.Stranded = task.ShouldBeStranded(s.Level)
 	if task.Stranded {
 		return nil
 	}

@@ -43,7 +43,7 @@ func (s *State) claimIDs(cmd *record.OpenStep, step *loops.Step) record.Result {
 		case s.steps.HasOpenLoop(id):
 			return refuseLoopID(id)
 		case holder.IsOfOtherStep(cmd.ID):
-			return loops.TakenByStep(holder)
+			return loops.RefuseTakenID(holder)
 		case holder != nil:
 			// An earlier client or level has begun the step without a record.
 			return record.Result{Code: record.Duplicate}

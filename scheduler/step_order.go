@@ -226,7 +226,7 @@ func (s *State) addDeferredTask(task *record.Task, place uint64) {
 	}
 	task.Options.Sending.Place = place
 	s.deferredTasks.Insert(task)
-	s.steps.StepEvent(task, s.Clock)
+	s.steps.MarkStepPending(task, s.Clock)
 	s.touch(task)
 }
 
@@ -246,7 +246,7 @@ func (s *State) releaseDeferredTask(name string) {
 	task := deferred[0]
 	s.entryWork.Spend(record.Stepping, task)
 	s.endBuffering(task)
-	s.steps.StepEvent(task, s.Clock)
+	s.steps.MarkStepPending(task, s.Clock)
 }
 
 func (s *State) mayReleaseDeferredTask() bool { return s.hasBudgetFor(record.Stepping) && !s.pause.on }

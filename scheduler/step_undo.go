@@ -37,7 +37,7 @@ func (s *State) changeStep(cmd *record.ChangeStep) record.Result {
 		step.Interrupted = !step.IsLoop() // its client has cancelled the parts, as after Ctrl-C
 	case record.StopStep: // the loop stops after its round
 		step.Stop()
-		s.cutter.FollowStop(step, s.moment())
+		s.cutter.OnLoopStopped(step, s.moment())
 	case record.CutRound: // the loop stops, and gives up its round
 		step.Stop()
 		step.OrderCut(s.Clock + cutGrace)
@@ -136,7 +136,7 @@ func (s *State) undoAllowed(step *loops.Step, position int, hasWaitingMessage bo
 	if flags&loops.MemberChanged == 0 || !ns.Exists() {
 		return record.Result{Code: record.OK} // nothing to restore
 	}
-	return loops.CanUndo(&s.namespaces, ns, step, s.Level)
+	return loops.UndoAllowed(&s.namespaces, ns, step, s.Level)
 }
 
 // removalsPerScan is the number of failed tasks that endTasksOf reads at once. It is large, because
@@ -262,7 +262,7 @@ func (s *State) removeFailed(step *loops.Step, task *record.Task) {
 // undo log goes with the namespace. Afterwards loops.WasReset would take the missing log for a
 // reset by somebody else, so its answer is recorded now.
 func (s *State) prepareOwnRemoval(task *record.Task) {
-	s.receipts.FollowOwnRemoval(task)
+	s.receipts.BeforeOwnRemoval(task)
 	step := s.steps.StepOf(task)
 	if step == nil {
 		return
@@ -303,7 +303,7 @@ func (s *State) planChange(ns *record.Namespace, task *record.Task) (record.Delt
 	case !ns.Exists():
 		return record.Delta{}, record.Refuse(record.NotFound, "there is no namespace %s", ns.Name)
 	}
-	if r := loops.CanUndo(store, ns, step, s.Level); r.Code != record.OK {
+	if r := loops.UndoAllowed(store, ns, step, s.Level); r.Code != record.OK {
 		return record.Delta{}, r
 	}
 	undoLog := store.UndoLogOf(ns)

@@ -33,7 +33,7 @@ import (
 // submit applies a Submit. by is the ID of the client's token, or "". The client chooses the ID of
 // the task, so a repeated submission finds its task and gets the code Duplicate.
 func (s *State) submit(cmd *record.Submit, by string) record.Result {
-	if cmd.Kind == record.Commit && s.tasks.Continues(cmd, by, s.Level) {
+	if cmd.Kind == record.Commit && s.tasks.ContinuesReservation(cmd, by, s.Level) {
 		// The client renews or completes a reservation: a Commit that waits for its Body.
 		return s.continueReservation(s.tasks.Live(cmd.ID), cmd.Body)
 	}
@@ -46,7 +46,7 @@ func (s *State) submit(cmd *record.Submit, by string) record.Result {
 	}
 	if existing != nil { // the ID is taken, usually by an earlier try of this submission
 		if cmd.Step != "" && existing.IsOfOtherStep(cmd.Step) {
-			return loops.TakenByStep(existing)
+			return loops.RefuseTakenID(existing)
 		}
 		if cmd.Job != existing.Job && s.retention.HoldOf(existing, s.Level) == record.Refusing {
 			// A removed failure that its job still needs.
@@ -319,7 +319,7 @@ func (s *State) uniqueAllowed(unique *record.UniqueKey) record.Result {
 		return r
 	}
 	if s.uniqueKeys.Len() >= maxUniques(s.Level) {
-		return record.Crowded("%d unique keys are held, which is the limit", s.uniqueKeys.Len())
+		return record.RefuseTemporarily("%d unique keys are held, which is the limit", s.uniqueKeys.Len())
 	}
 	return record.Result{Code: record.OK}
 }
@@ -374,7 +374,7 @@ func (s *State) createTask(cmd *record.Submit, parent *record.Task, by string) *
 	if parent != nil {
 		s.deferredTasks.RecordRoute(task, parent)
 		task.RecordSender(parent, s.Level)
-		s.receipts.FollowSubtask(task, parent)
+		s.receipts.AttributeSubtask(task, parent)
 	}
 	// Take what the task uses: the chunks of its body, its count in its job, and its unique key.
 	if cmd.Kind == record.PatchChunks {

@@ -385,9 +385,9 @@ func (s *State) MessagesTo(namespace string, limit int) (due bool, failed []*rec
 // maxComparedMessages is the number of messages that OtherCode examines.
 const maxComparedMessages = 16
 
-// OtherCode returns the ID of a message that waits in the namespace of a client's call, and has
+// MessageWithOtherProgram returns the ID of a message that waits in the namespace of a client's call, and has
 // another program than that call. It returns "" if there is none.
-func (s *State) OtherCode(call *record.Task) string {
+func (s *State) MessageWithOtherProgram(call *record.Task) string {
 	if !call.CallsMethod() || call.Parent != "" || call.Deployment() != nil {
 		return ""
 	}

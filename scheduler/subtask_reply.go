@@ -61,8 +61,8 @@ func refuseNeededByReply(request *record.Task) record.Result {
 	return record.Refuse(record.Conflict, "the reply %s still needs the outcome of task %s: let that reply run, or cancel and remove it", request.Binding().Reply, request.ID)
 }
 
-// Owes reports whether a task is a cancelled reply for which its object still waits.
-func (s *State) Owes(task *record.Task) bool {
+// IsOwedReply reports whether a task is a cancelled reply for which its object still waits.
+func (s *State) IsOwedReply(task *record.Task) bool {
 	return task.IsOwed() && s.retention.Bindings().Holds(task)
 }
 
@@ -89,7 +89,7 @@ func (s *State) OpenRequests(namespace string, isVisible func(reply *record.Task
 	allReplies := record.BindingKey(namespace, record.ReplyName("")) // the prefix of their bindings
 	s.rec.Scan(allReplies, "", func(_ string, b []byte) bool {
 		count++
-		if count <= kinds.NamedTimers { // the number that a remark names
+		if count <= kinds.MaxListedTimers { // the number that a remark names
 			replyIDs = append(replyIDs, string(b[1:])) // the ID of the reply, without the format byte
 		}
 		return true

@@ -28,7 +28,7 @@ func checkBodies(s *State) (err error) {
 		bodies.add(t)
 	}
 	s.rec.Scan("t/", "", func(_ string, rec []byte) bool {
-		bodies.add(record.MustTask(rec))
+		bodies.add(record.MustDecodeTask(rec))
 		return true
 	})
 	s.rec.Scan(record.BodyPrefix, "", func(key string, b []byte) bool {

@@ -27,7 +27,7 @@ func (s *State) dependenciesAllowed(id string, timing *record.Timing, batch *sub
 		case s.tasks.Live(dependency) == nil && s.rec.Get(finishedTaskPrefix+dependency) == nil && !batch.has(dependency):
 			return record.Refuse(record.NotFound, "there is no task %s to wait for", dependency)
 		case len(s.dependencies.WaitingFor(dependency))+batch.dependentsOf(dependency) >= record.MaxDependents:
-			return record.Crowded("%d tasks wait for task %s, which is the limit", record.MaxDependents, dependency)
+			return record.RefuseTemporarily("%d tasks wait for task %s, which is the limit", record.MaxDependents, dependency)
 		}
 	}
 	return record.Result{Code: record.OK}

@@ -21,7 +21,7 @@ func checkHistories(s *State) (err error) {
 		histories.add(t)
 	}
 	s.rec.Scan("t/", "", func(_ string, rec []byte) bool {
-		histories.add(record.MustTask(rec))
+		histories.add(record.MustDecodeTask(rec))
 		return true
 	})
 	s.rec.Scan("y", "", func(key string, b []byte) bool {

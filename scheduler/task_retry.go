@@ -129,9 +129,9 @@ func (s *State) jobAllowsRetry(task *record.Task) record.Result {
 	case job.Cancelled:
 		return record.Refuse(record.Conflict, `job %s of the task was cancelled: "farm job retry %[1]s" continues it`, task.Job)
 	case job.Stop.Reached && !job.Resuming: // the job has reached its limit of failed inputs
-		return active.StillStopping(job)
+		return active.RefuseRetryWhileStopping(job)
 	case isFinished(job) && s.jobs.CountOpen() >= record.MaxJobs:
-		return record.Crowded("%d jobs are open, which is the limit", s.jobs.CountOpen())
+		return record.RefuseTemporarily("%d jobs are open, which is the limit", s.jobs.CountOpen())
 	}
 	return s.unfinished.RetryAloneAllowed(job, task)
 }
@@ -159,7 +159,7 @@ func (s *State) revive(task *record.Task, retryID string) {
 	s.steps.RejoinStep(task, s.Clock)
 	s.reopenJobOf(task)
 	s.adoptIfOrphaned(task)
-	task.LeaveRecord() // copies its bytes out of the record
+	task.CloneBuffers() // copies its bytes out of the record
 	task.KeepOutcome(task.Outcome, s.Level)
 	task.InheritFailedAttempt(task, s.Level) // prefers another worker than the last one
 	s.access.RecordStarter(task, s.Level)    // whether another token has started the retry

@@ -59,7 +59,7 @@ func (s *State) submitReusing(cmd *record.Submit, earlier, replaced *record.Task
 	task.Options.Attached = cmd.Options.Attached
 	task.Options.Released = cmd.Options.Attached != nil
 	s.blobs.DropRepeatedInput(task, cmd)
-	s.jobs.PassResult(earlier, task, s.Level)
+	s.jobs.ReuseResult(earlier, task, s.Level)
 	s.finish(task, record.Succeeded, bytes.Clone(earlier.Outcome))
 	return record.Result{Code: record.OK, Order: task.Order}
 }

@@ -247,7 +247,7 @@ func (b *submitBatch) admitTimer(timer *record.RestoredTimer, cmd *record.Submit
 	isStillLive := isSame && !old.State.Final()
 	switch {
 	case isStillLive && (old.Cancelling || s.pending.CancellationOf(old) != nil):
-		return record.Crowded("its cancellation has not ended yet: try again")
+		return record.RefuseTemporarily("its cancellation has not ended yet: try again")
 	case isStillLive, isSame && old.Attempt > 0 && !isDue:
 		return record.Result{Code: record.Duplicate}
 	}

@@ -147,10 +147,10 @@ func (s *State) reviewStrandedIfNeeded() {
 // reviewStranded returns transactions to their namespace queues if they have a worker again, and
 // takes out those that have lost their last one.
 func (s *State) reviewStranded() {
-	for _, task := range s.live.Where(func(t *record.Task) bool { return t.Stranded && !t.Strands(s.Level) }) {
+	for _, task := range s.live.Where(func(t *record.Task) bool { return t.Stranded && !t.ShouldBeStranded(s.Level) }) {
 		s.takePlaces(task)
 	}
-	for _, task := range s.live.Where(func(t *record.Task) bool { return len(t.Places) > 0 && t.Strands(s.Level) }) {
+	for _, task := range s.live.Where(func(t *record.Task) bool { return len(t.Places) > 0 && t.ShouldBeStranded(s.Level) }) {
 		s.dequeue(task)
 		s.takePlaces(task)
 	}

@@ -107,7 +107,7 @@ func (g *traffic) sharingCommand() record.Command {
 
 // reservation returns a command that creates, renews or completes a reservation.
 func (g *traffic) reservation() record.Command {
-	open := g.s.live.Where((*record.Task).Reserves)
+	open := g.s.live.Where((*record.Task).IsOpenReservation)
 	if len(open) == 0 || g.one(4) {
 		g.ids++
 		return record.Reserve(fmt.Sprint("t", g.ids), g.others(""))

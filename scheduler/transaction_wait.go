@@ -112,7 +112,7 @@ func (s *State) rerun(task *record.Task, report *record.Complete, rerunBy string
 	if isBlocked {
 		s.blocked.SetCondition(task, condition, s.Level)
 		s.blocked.Add(task)
-		s.steps.StepEvent(task, s.Clock)
+		s.steps.MarkStepPending(task, s.Clock)
 		s.limitWait(task, report.Until)
 		// Assign the waiting tasks now. A queued change could otherwise wake this task, which would
 		// overtake them each time.
@@ -178,7 +178,7 @@ func (s *State) wakeIf(name string, selects func(*record.Task) bool) {
 		task.Sharing().RerunBy = name
 		s.touch(task)
 		s.enqueue(task)
-		s.steps.FollowWake(task, s.Clock)
+		s.steps.OnTaskWoken(task, s.Clock)
 	}
 }
 

@@ -179,7 +179,7 @@ func TestGrantedCommitSucceeds(t *testing.T) {
 		for _, name := range x.PlaceNames() {
 			a.Writes = append(a.Writes, writeOf(name, 2))
 		}
-		for i := 0; i < 100 && x.Reserves(); i++ {
+		for i := 0; i < 100 && x.IsOpenReservation(); i++ {
 			if c := g.command(); !isSubmitOf(c, x.ID) {
 				s.Step(c)
 			}

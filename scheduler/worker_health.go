@@ -25,7 +25,7 @@ func (s *State) updateHealth(task *record.Task, report *record.Complete) *record
 	if report.Status == record.Failure {
 		tallied = s.jobs.TalliedJob(task, s.Level)
 	}
-	return s.health.FollowReport(task, report, tallied, s.Clock)
+	return s.health.RecordReport(task, report, tallied, s.Clock)
 }
 
 // applyHealthChanges tells the placement which workers each task must avoid, if a quarantine or a
@@ -53,7 +53,7 @@ func (s *State) QuarantinedFor(worker *record.Worker) []workers.Quarantine {
 // Rests reports whether a worker cools down for a job, because the job's inputs keep failing there.
 // It then gets these inputs only as probes, which test whether it has recovered.
 func (s *State) Rests(worker, job string) bool {
-	return s.health.CoolsDown(s.workers.Get(worker), job)
+	return s.health.IsInCooldown(s.workers.Get(worker), job)
 }
 
 // returnFaulted queues a running task again after a fault of its worker.
@@ -107,7 +107,7 @@ func (s *State) countReturn(worker *record.Worker, task *record.Task) bool {
 	}
 	s.checkpoints.CountCutShort(task)
 	seconds := (ranFor + record.Second/2) / record.Second // rounded
-	if task.Circling() {                                  // it has been cut short so often that it may never end
+	if task.IsOftenCutShort() {                           // it has been cut short so often that it may never end
 		task.AddCause(fmt.Sprintf("returned: workers keep stopping before the task ends, this time after %d s", seconds))
 	} else {
 		task.AddCause(fmt.Sprintf("returned: its worker stopped when it had run for %d s", seconds))

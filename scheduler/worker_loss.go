@@ -96,7 +96,7 @@ func (s *State) requeueLost(tasks []*record.Task) {
 		if s.endIfCancelling(task) {
 			continue
 		}
-		if task.SettleLoss(tasks) { // it has reached its limit of losses
+		if task.ApplyLossLimit(tasks) { // it has reached its limit of losses
 			s.finish(task, record.Failed, nil /* outcome */)
 		}
 	}
@@ -123,7 +123,7 @@ func (s *State) Awaited(worker *record.Worker) []record.AwaitedAttempt {
 // workerSilent takes all attempts from a silent worker, except those for which the farm waits.
 func (s *State) workerSilent(cmd *record.WorkerSilent) record.Result {
 	// There is no worker for a stale incarnation, and below the level Patience.
-	worker, r := s.workers.Patient(cmd.Worker, cmd.Incarnation, s.Level)
+	worker, r := s.workers.CurrentForSilence(cmd.Worker, cmd.Incarnation, s.Level)
 	if worker == nil {
 		return r
 	}
@@ -176,7 +176,7 @@ func (s *State) recordAwaited(worker *record.Worker, cmd *record.WorkerSilent) m
 		}
 	}
 	for _, task := range worker.Tasks {
-		if loops.WaitForStoreInterval(worker, s.steps.StoreIntervalOf(task)) != nil && !task.Cancelling {
+		if loops.AwaitedStoreInterval(worker, s.steps.StoreIntervalOf(task)) != nil && !task.Cancelling {
 			kept[task] = true
 		}
 	}
@@ -185,7 +185,7 @@ func (s *State) recordAwaited(worker *record.Worker, cmd *record.WorkerSilent) m
 
 // workerHeard ends the silence of a worker that has connected again.
 func (s *State) workerHeard(cmd *record.WorkerHeard) record.Result {
-	worker, r := s.workers.Patient(cmd.Worker, cmd.Incarnation, s.Level)
+	worker, r := s.workers.CurrentForSilence(cmd.Worker, cmd.Incarnation, s.Level)
 	if worker == nil {
 		return r
 	}
@@ -234,7 +234,7 @@ func describeAwaitedAttempt(worker *record.Worker, task *record.Task, loop *loop
 		seconds := (left + record.Second - 1) / record.Second // rounded up
 		return "its worker " + worker.ID + ", which is silent; " + then + " within " + strconv.FormatInt(seconds, 10) + " s"
 	}
-	if awaited := loops.WaitForStoreInterval(worker, loop); awaited != nil {
+	if awaited := loops.AwaitedStoreInterval(worker, loop); awaited != nil {
 		return describe("the loop repeats its rounds", awaited.Left)
 	}
 	for _, awaited := range worker.Awaited {

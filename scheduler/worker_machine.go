@@ -112,7 +112,7 @@ func (s *State) barFromWorkers(task *record.Task, token string) {
 	sharing.Barred = append(slices.DeleteFunc(sharing.Barred, isGone), token)
 	s.touch(task)
 	s.updateBars(task)
-	if len(task.Places) > 0 && task.Strands(s.Level) { // no worker is left that could run the transaction
+	if len(task.Places) > 0 && task.ShouldBeStranded(s.Level) { // no worker is left that could run the transaction
 		s.dequeue(task)
 		s.takePlaces(task)
 		return

@@ -241,7 +241,7 @@ func (p *process) exchange(req *request, timeout time.Duration, progress func(bo
 		resp, err := p.awaitResponse(req, progress)
 		switch {
 		case err == nil:
-			p.meter.Allocated(resp.allocated)
+			p.meter.AddAllocated(resp.allocated)
 			resp.retireChild = resp.retireChild || hasAskedToStop // the child may still receive the cancellation
 			return p.receiveLargeItems(resp)
 		case headroom.IsRefusal(err):
@@ -259,7 +259,7 @@ func (p *process) exchange(req *request, timeout time.Duration, progress func(bo
 
 // requestStop asks the child to stop the attempt within the grace period.
 func (p *process) requestStop() {
-	p.link.Grant(p.grace)
+	p.link.AllowGrace(p.grace)
 	b, _ := frame.End(frame.Start(nil, frameCancel))
 	_, _ = p.link.Write(b) // if this fails, the grace period expires and the child is killed
 }

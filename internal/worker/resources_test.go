@@ -286,7 +286,7 @@ func BenchmarkMeasure(b *testing.B) {
 		cr := childRequest{request: req, cpuBefore: p.meter.CPU()}
 		allocations.Take()
 		p.meter.Begin()
-		p.meter.Allocated(32 << 10)
+		p.meter.AddAllocated(32 << 10)
 		p.measure(&cr)
 	}
 }

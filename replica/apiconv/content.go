@@ -52,9 +52,9 @@ func conflictMessage(kind, id, state string, differences []string) string {
 	return fmt.Sprintf("%s, but with different %s: %s", warning.ExistingID(kind, id, state), strings.Join(differences, " and "), warning.AnotherID)
 }
 
-// OtherTask compares a submission with the existing task of the same ID. It returns an error
+// TaskConflict compares a submission with the existing task of the same ID. It returns an error
 // message if they describe different work, and "" otherwise.
-func OtherTask(task *record.Task, cmd *record.Submit) string {
+func TaskConflict(task *record.Task, cmd *record.Submit) string {
 	return conflictMessage("task", task.ID, task.State.String(), taskDifferences(task, cmd))
 }
 
@@ -80,9 +80,9 @@ func taskDifferences(task *record.Task, cmd *record.Submit) []string {
 	return append(otherWork(task.ReadBody(), cmd.Body), attachmentDifferences(old, asked)...)
 }
 
-// OtherKeyHolder returns an error message if a submission cannot take the result of the task that
+// KeyHolderConflict returns an error message if a submission cannot take the result of the task that
 // holds its unique key, and "" otherwise. holder is nil if the farm no longer keeps that task.
-func OtherKeyHolder(holder *record.Task, cmd *record.Submit) string {
+func KeyHolderConflict(holder *record.Task, cmd *record.Submit) string {
 	if holder == nil {
 		return ""
 	}
@@ -187,7 +187,7 @@ func scheduleOptionDifferences(old *record.Schedule, cmd *record.PutSchedule) []
 // same message can have different encodings.
 func ReuseBodies(s *scheduler.State, submits []*record.Submit) {
 	for _, cmd := range submits {
-		if task := s.HolderOf(cmd.ID); task != nil && OtherTask(task, cmd) == "" {
+		if task := s.HolderOf(cmd.ID); task != nil && TaskConflict(task, cmd) == "" {
 			cmd.Body = task.ReadBody()
 		}
 	}

@@ -19,7 +19,7 @@ func TestConflictBeginsWithTheEarlierTask(t *testing.T) {
 		record.Failed:    "task pay exists and has failed, ",
 		record.Cancelled: "task pay exists and was cancelled, ",
 	} {
-		got := OtherTask(&record.Task{ID: "pay", State: state}, &record.Submit{Namespace: "other"})
+		got := TaskConflict(&record.Task{ID: "pay", State: state}, &record.Submit{Namespace: "other"})
 		if !strings.HasPrefix(got, want) || !strings.HasSuffix(got, "run twice") {
 			t.Errorf("%s: the conflict is %q", state, got)
 		}

@@ -42,11 +42,11 @@ func TestOtherWorkWithSameID(t *testing.T) {
 		{work(func(w *api.Work) { w.Files["x"] = nil }), "different files:"},
 		{other, "different namespace:"},
 	} {
-		if got := OtherTask(task, submit(c.request)); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
+		if got := TaskConflict(task, submit(c.request)); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%v: %q, want %q", c.request, got, c.want)
 		}
 	}
-	if got := OtherTask(&record.Task{ID: "t", Namespace: "c0", Kind: record.Drop}, first); !strings.Contains(got, "different work") {
+	if got := TaskConflict(&record.Task{ID: "t", Namespace: "c0", Kind: record.Drop}, first); !strings.Contains(got, "different work") {
 		t.Errorf("a task that removes a namespace: %q", got)
 	}
 }

@@ -124,17 +124,17 @@ func seesDeployment(s *scheduler.State, by, pattern string) bool {
 func getDeployment(req *api.GetDeployment, by string) View {
 	return func(s *scheduler.State) *api.Reply {
 		if !seesDeployment(s, by, req.GetPattern()) {
-			return Failure(api.Code_DENIED, "token %s does not apply to all namespaces of %.200s", by, req.GetPattern())
+			return ErrorReply(api.Code_DENIED, "token %s does not apply to all namespaces of %.200s", by, req.GetPattern())
 		}
 		versions := s.Versions(req.GetPattern())
 		if len(versions) == 0 {
-			return Failure(api.Code_NOT_FOUND, "there is no deployment %.200s", req.GetPattern())
+			return ErrorReply(api.Code_NOT_FOUND, "there is no deployment %.200s", req.GetPattern())
 		}
 		slices.Reverse(versions) // now the newest comes first
 		index := slices.IndexFunc(versions, func(d *record.Deployment) bool { return req.Version == 0 || d.Version == req.Version })
 		if index < 0 {
 			oldest := versions[len(versions)-1].Version
-			return Failure(api.Code_NOT_FOUND, "deployment %s has no version %d: the farm keeps %d to %d", req.Pattern, req.Version, oldest, versions[0].Version)
+			return ErrorReply(api.Code_NOT_FOUND, "deployment %s has no version %d: the farm keeps %d to %d", req.Pattern, req.Version, oldest, versions[0].Version)
 		}
 		version := versions[index]
 		desc := describeDeployment(version, Attachments)

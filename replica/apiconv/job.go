@@ -130,18 +130,18 @@ func jobWithSpec(job *record.Job) (desc *api.Job, spec *api.JobSpec) {
 	return desc, spec
 }
 
-// Jobs collects the newest jobs that have a given state. Use NewJobs.
-type Jobs struct {
+// JobCollector collects the newest jobs that have a given state. Use NewJobs.
+type JobCollector struct {
 	state   string
 	limit   int
 	jobs    []*api.Job
 	indexes map[string]int // index of each job in jobs, by ID
 }
 
-// NewJobs returns a Jobs that collects up to limit jobs. If state is empty, it collects jobs in
+// NewJobCollector returns a Jobs that collects up to limit jobs. If state is empty, it collects jobs in
 // all states.
-func NewJobs(state string, limit int) *Jobs {
-	return &Jobs{state: state, limit: limit, indexes: map[string]int{}}
+func NewJobCollector(state string, limit int) *JobCollector {
+	return &JobCollector{state: state, limit: limit, indexes: map[string]int{}}
 }
 
 // A Jobs holds up to surplusFactor times its limit, plus surplusJobs, before it shrinks. So it
@@ -152,7 +152,7 @@ const (
 )
 
 // Add adds jobs. If a job was added before, Add replaces it, because it has finished meanwhile.
-func (js *Jobs) Add(jobs []*record.Job) {
+func (js *JobCollector) Add(jobs []*record.Job) {
 	for _, job := range jobs {
 		desc := Job(job)
 		if i, ok := js.indexes[desc.Id]; ok {
@@ -169,7 +169,7 @@ func (js *Jobs) Add(jobs []*record.Job) {
 
 // shrink removes the jobs in other states, sorts the rest with the newest first, and cuts the list
 // at the limit.
-func (js *Jobs) shrink() {
+func (js *JobCollector) shrink() {
 	js.jobs = slices.DeleteFunc(js.jobs, func(job *api.Job) bool { return js.state != "" && js.state != job.State })
 	slices.SortFunc(js.jobs, func(a, b *api.Job) int {
 		return cmp.Or(cmp.Compare(b.Created, a.Created), cmp.Compare(a.Id, b.Id))
@@ -182,7 +182,7 @@ func (js *Jobs) shrink() {
 }
 
 // Newest returns the collected jobs, the newest first.
-func (js *Jobs) Newest() []*api.Job {
+func (js *JobCollector) Newest() []*api.Job {
 	js.shrink()
 	return js.jobs
 }

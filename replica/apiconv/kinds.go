@@ -43,7 +43,7 @@ func checkKind(req *api.Submit) error {
 		return errors.New("only the commands of a job can run in the folder of their client")
 	case req.Work.Handler != "":
 		return names.Name.Check("handler name", req.Work.Handler)
-	case kinds.Hosted(req.Needs): // the needs name a handler
+	case kinds.HasHandlers(req.Needs): // the needs name a handler
 		return errors.New("the task needs a worker with a handler, but does not call that handler")
 	case kind.Has(kinds.Argv): // a program or a command
 		return checkProcess(kind, req)

@@ -19,7 +19,7 @@ func listMapTasks(req *api.ListMapTasks, by string) View {
 	return func(s *scheduler.State) *api.Reply {
 		job := s.Job(req.Job)
 		if job == nil {
-			return Failure(api.Code_NOT_FOUND, "there is no job %s", req.Job)
+			return ErrorReply(api.Code_NOT_FOUND, "there is no job %s", req.Job)
 		}
 		position := req.First
 		task, work := mapTaskAt(s, req.Job, position)
@@ -27,7 +27,7 @@ func listMapTasks(req *api.ListMapTasks, by string) View {
 		// not count its inputs should at least have a first task.
 		shouldExist := position < job.Inputs || (position == 0 && job.Total > 0)
 		if task == nil && job.Sealed && shouldExist {
-			return Failure(api.Code_NOT_FOUND, "farm does not have the task of input %d: it has expired, or the job is not a map", position)
+			return ErrorReply(api.Code_NOT_FOUND, "farm does not have the task of input %d: it has expired, or the job is not a map", position)
 		}
 		list := &api.TaskList{}
 		size := 0
@@ -93,14 +93,14 @@ func checkMapTasks(req *api.ListMapTasks) View {
 	return func(s *scheduler.State) *api.Reply {
 		job := s.Job(req.Job)
 		if job == nil {
-			return Failure(api.Code_NOT_FOUND, "there is no job %s", req.Job)
+			return ErrorReply(api.Code_NOT_FOUND, "there is no job %s", req.Job)
 		}
 		// Next returns the first received position that is not below its argument.
 		first, more := job.Received.Next(req.First)
 		for checked := 0; more && checked < maxCheckedTasks; checked++ {
 			task := s.Task(mapTaskID(job.ID, first))
 			if task == nil || task.Job != job.ID || task.InputSpan().Count == 0 {
-				return Failure(api.Code_CONFLICT, "%s, but cannot be continued, because the task of input %d has expired or was dropped: "+
+				return ErrorReply(api.Code_CONFLICT, "%s, but cannot be continued, because the task of input %d has expired or was dropped: "+
 					"%s. Give that job a longer --keep", warning.ExistingID("job", job.ID, jobState(job)), first, warning.AnotherID)
 			}
 			first, more = job.Received.Next(first + task.InputSpan().Count)
@@ -126,7 +126,7 @@ func skipGap(req *api.ListMapTasks) View {
 	return func(s *scheduler.State) *api.Reply {
 		job := s.Job(req.Job)
 		if job == nil {
-			return Failure(api.Code_NOT_FOUND, "there is no job %s", req.Job)
+			return ErrorReply(api.Code_NOT_FOUND, "there is no job %s", req.Job)
 		}
 		list := &api.TaskList{}
 		for first := req.First; hasReceived(job, first); first++ {

@@ -24,13 +24,13 @@ const (
 func listMessages(req *api.ListMessages, by string) View {
 	return func(s *scheduler.State) *api.Reply {
 		if len(req.GetOrigins())+len(req.GetNamespaces()) > MaxListed {
-			return Failure(api.Code_LIMIT, "one request can ask for the messages of %d tasks or namespaces", MaxListed)
+			return ErrorReply(api.Code_LIMIT, "one request can ask for the messages of %d tasks or namespaces", MaxListed)
 		}
 		token := s.Token(by)
 		list := &api.MessageList{}
 		for _, origin := range req.GetOrigins() {
 			if token != nil && !token.Unrestricted() && token.CoversTask(s.Task(origin)).Code != record.OK {
-				return Failure(api.Code_DENIED, "token %s does not apply to task %s", by, origin)
+				return ErrorReply(api.Code_DENIED, "token %s does not apply to task %s", by, origin)
 			}
 			addMessagesFrom(list, s, origin, token)
 		}

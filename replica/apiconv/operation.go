@@ -139,8 +139,8 @@ func OperationOf(call *api.Call) *Operation {
 	return stepOperation(call) // it passes other calls on to deploymentOperation and securityOperation
 }
 
-// Failure returns an answer with an error.
-func Failure(code api.Code, format string, args ...any) *api.Reply {
+// ErrorReply returns an answer with an error.
+func ErrorReply(code api.Code, format string, args ...any) *api.Reply {
 	return &api.Reply{Error: &api.Error{Code: code, Message: fmt.Sprintf(format, args...)}}
 }
 
@@ -172,7 +172,7 @@ func getTask(req *api.GetTask, by string) View {
 	return func(s *scheduler.State) *api.Reply {
 		task := s.Task(req.Id)
 		if task == nil {
-			return Failure(api.Code_NOT_FOUND, "there is no task %s", req.Id)
+			return ErrorReply(api.Code_NOT_FOUND, "there is no task %s", req.Id)
 		}
 		desc := Task(task)
 		desc.Waiting = s.WaitsFor(task)
@@ -209,14 +209,14 @@ func listTasks(req *api.ListTasks) View {
 	namespaces, patternErr := group.NewFilter(req.GetNamespace())
 	return func(s *scheduler.State) *api.Reply {
 		if patternErr != nil {
-			return Failure(api.Code_INVALID, "%v", patternErr)
+			return ErrorReply(api.Code_INVALID, "%v", patternErr)
 		}
 		if req.Limit > MaxListed {
-			return Failure(api.Code_LIMIT, "the request asks for %d tasks, but a list can have at most %d", req.Limit, MaxListed)
+			return ErrorReply(api.Code_LIMIT, "the request asks for %d tasks, but a list can have at most %d", req.Limit, MaxListed)
 		}
 		list, err := collectTasks(s, req, namespaces)
 		if err != nil {
-			return Failure(api.Code_INVALID, "%v", err)
+			return ErrorReply(api.Code_INVALID, "%v", err)
 		}
 		return &api.Reply{Result: &api.Reply_Tasks{Tasks: list}}
 	}
@@ -224,9 +224,9 @@ func listTasks(req *api.ListTasks) View {
 
 // ---- jobs ----
 
-// Unseen returns a text about the workers that lately could not see the folder of a job that runs
+// ExplainUnseenFolder returns a text about the workers that lately could not see the folder of a job that runs
 // in its client's folder (--here), or "". The job must have its Spec.
-func Unseen(s *scheduler.State, job *api.Job) string {
+func ExplainUnseenFolder(s *scheduler.State, job *api.Job) string {
 	folder := job.Spec.GetHere()
 	if folder == nil {
 		return ""
@@ -239,10 +239,10 @@ func ShowJob(id string) View {
 	return func(s *scheduler.State) *api.Reply {
 		job := s.Job(id)
 		if job == nil {
-			return Failure(api.Code_NOT_FOUND, "there is no job %s", id)
+			return ErrorReply(api.Code_NOT_FOUND, "there is no job %s", id)
 		}
 		desc := JobWithWork(job)
-		desc.Unseen = Unseen(s, desc)
+		desc.Unseen = ExplainUnseenFolder(s, desc)
 		// Tell if the job's fold cannot be continued, because its total would be wrong.
 		ForeseeDisturbance(s, job, desc)
 		return &api.Reply{Result: &api.Reply_Job{Job: desc}}
@@ -264,7 +264,7 @@ func openJob(req *api.OpenJob) *Operation {
 		reply := ShowJob(req.Id)(s)
 		if job := s.Job(req.Id); job != nil {
 			if conflict := jobConflict(job, cmd); conflict != "" {
-				return Failure(api.Code_CONFLICT, "%s", conflict)
+				return ErrorReply(api.Code_CONFLICT, "%s", conflict)
 			}
 			reply.GetJob().KeptSettings = keptSettings(job, cmd)
 		}
@@ -353,7 +353,7 @@ func listFailures(req *api.ListFailures) View {
 	return func(s *scheduler.State) *api.Reply {
 		list := jobFailures(s, req)
 		if list == nil {
-			return Failure(api.Code_NOT_FOUND, "there is no job %s", req.Job)
+			return ErrorReply(api.Code_NOT_FOUND, "there is no job %s", req.Job)
 		}
 		return &api.Reply{Result: &api.Reply_Failures{Failures: list}}
 	}
@@ -378,7 +378,7 @@ func showSchedule(name, by string) View {
 	return func(s *scheduler.State) *api.Reply {
 		schedule := s.Schedule(name)
 		if schedule == nil {
-			return Failure(api.Code_NOT_FOUND, "there is no schedule %s", name)
+			return ErrorReply(api.Code_NOT_FOUND, "there is no schedule %s", name)
 		}
 		desc := describeScheduleWithToken(s, schedule)
 		hideEnvironment(desc.Task.Work, readerToken(s, by), schedule.By, schedule.Task.Options)
@@ -419,6 +419,6 @@ func showRun(name, taskID string) View {
 		if s.Task(taskID) != nil || !hasUniqueKey {
 			return ShowTask(taskID)(s)
 		}
-		return Failure(api.Code_CONFLICT, "no new task, because another task has the unique key %q", schedule.Task.Options.Unique.Key)
+		return ErrorReply(api.Code_CONFLICT, "no new task, because another task has the unique key %q", schedule.Task.Options.Unique.Key)
 	}
 }

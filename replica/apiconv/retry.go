@@ -47,18 +47,18 @@ func (r *Retry) NextSteps(s *scheduler.State) (steps []*record.Replace, done boo
 	req := r.Request
 	job := s.Job(req.Id)
 	if job == nil {
-		return nil, true, Failure(api.Code_NOT_FOUND, "there is no job %s", req.Id).Error
+		return nil, true, ErrorReply(api.Code_NOT_FOUND, "there is no job %s", req.Id).Error
 	}
 	if err := (resources.Amounts{CPUs: req.Cpus, Memory: req.Memory}).Check(); err != nil {
-		return nil, true, Failure(api.Code_INVALID, "%v", err).Error
+		return nil, true, ErrorReply(api.Code_INVALID, "%v", err).Error
 	}
 	if req.Timeout < 0 {
-		return nil, true, Failure(api.Code_INVALID, "the timeout %v is negative", time.Duration(req.Timeout)).Error
+		return nil, true, ErrorReply(api.Code_INVALID, "the timeout %v is negative", time.Duration(req.Timeout)).Error
 	}
 	if req.Round > job.Round { // the round of the request has not begun yet
 		switch {
 		case job.LacksEnd() && !req.Resume: // only a client that sends the remaining inputs can continue
-			return nil, true, Failure(api.Code_CONFLICT, "%s", explainMissingEnd(job)).Error
+			return nil, true, ErrorReply(api.Code_CONFLICT, "%s", explainMissingEnd(job)).Error
 		case job.Cancelled || job.Resuming: // Resuming: an earlier retry still brings back cancelled tasks
 			return resumeCommands(s, req, job), false, nil
 		case req.Resume: // the request only asks to continue a cancelled job, and this one is not cancelled
@@ -69,7 +69,7 @@ func (r *Retry) NextSteps(s *scheduler.State) (steps []*record.Replace, done boo
 	for _, task := range tasks {
 		cmds, err := retryCommands(s, req, job, task)
 		if err != nil {
-			return nil, true, Failure(api.Code_INVALID, "%v", err).Error
+			return nil, true, ErrorReply(api.Code_INVALID, "%v", err).Error
 		}
 		steps = append(steps, cmds...)
 	}

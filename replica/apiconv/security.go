@@ -43,7 +43,7 @@ func securityOperation(call *api.Call) *Operation {
 // enroll returns the operation that records the key of a node.
 func enroll(req *api.Enroll) *Operation {
 	command := func(*scheduler.State, int64) (record.Command, error) {
-		key, err := Fingerprint(req.GetKey())
+		key, err := KeyFingerprint(req.GetKey())
 		return &record.Enroll{Node: req.GetNode(), Instance: req.GetInstance(), Key: key}, err
 	}
 	return &Operation{Command: command, Reply: emptyReply}
@@ -59,8 +59,8 @@ func readerToken(s *scheduler.State, by string) *record.Token {
 	return cmp.Or(token, &record.Token{ID: by})
 }
 
-// Fingerprint converts the fingerprint of a key in a request, and checks its length.
-func Fingerprint(b []byte) (f record.Fingerprint, err error) {
+// KeyFingerprint converts the fingerprint of a key in a request, and checks its length.
+func KeyFingerprint(b []byte) (f record.Fingerprint, err error) {
 	if len(b) != len(f) {
 		return f, fmt.Errorf("the fingerprint of a key must have %d bytes, not %d", len(f), len(b))
 	}
@@ -68,7 +68,7 @@ func Fingerprint(b []byte) (f record.Fingerprint, err error) {
 }
 
 func createToken(req *api.CreateToken) *Operation {
-	key, keyErr := Fingerprint(req.GetKey())
+	key, keyErr := KeyFingerprint(req.GetKey())
 	token := req.GetToken()
 	grant := record.Grant{Name: token.GetName(), Key: key, Role: record.Role(token.GetRole()),
 		Namespaces: token.GetNamespaces(), Queues: token.GetQueues(), Handlers: token.GetHandlers(), Once: token.GetOnce(), Allow: token.GetAllow()}

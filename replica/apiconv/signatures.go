@@ -13,11 +13,11 @@ import (
 func listMethods(namespace, by string) View {
 	return func(s *scheduler.State) *api.Reply {
 		if !seesDeployment(s, by, namespace) {
-			return Failure(api.Code_DENIED, "token %s does not apply to namespace %.200s", by, namespace)
+			return ErrorReply(api.Code_DENIED, "token %s does not apply to namespace %.200s", by, namespace)
 		}
 		d := s.DeploymentOf(namespace)
 		if d == nil {
-			return Failure(api.Code_NOT_FOUND, `namespace %.200s has no deployment: use "farm deploy"`, namespace)
+			return ErrorReply(api.Code_NOT_FOUND, `namespace %.200s has no deployment: use "farm deploy"`, namespace)
 		}
 		// The signatures come from the field Description, which only the results of Versions have.
 		versions := s.Versions(d.Pattern)

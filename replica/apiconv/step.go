@@ -160,7 +160,7 @@ func showStep(req *api.GetStep, by string) View {
 		// Files give way when the farm removes them for lack of space. A client that does not know
 		// this would succeed with fewer files.
 		if desc.Journal.GetGaveWay() && !req.GetJournal().GetKnowsGaveWay() {
-			return Failure(api.Code_NOT_FOUND, "%s; a newer client can write the later files", warning.FilesGaveWay(id, desc.FilesGaveWayRound))
+			return ErrorReply(api.Code_NOT_FOUND, "%s; a newer client can write the later files", warning.FilesGaveWay(id, desc.FilesGaveWayRound))
 		}
 		return &api.Reply{Result: &api.Reply_Step{Step: desc}}
 	}

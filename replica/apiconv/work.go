@@ -24,7 +24,7 @@ func getWork(id, by string) View {
 	return func(s *scheduler.State) *api.Reply {
 		task := s.Task(id)
 		if task == nil {
-			return Failure(api.Code_NOT_FOUND, "there is no task %s", id)
+			return ErrorReply(api.Code_NOT_FOUND, "there is no task %s", id)
 		}
 		job := s.Job(task.Job)
 		if by != "" {
@@ -33,7 +33,7 @@ func getWork(id, by string) View {
 				verdict = token.CoversTask(task)
 			}
 			if verdict.Code != record.OK {
-				return Failure(api.Code_DENIED, "%s", verdict.Detail)
+				return ErrorReply(api.Code_DENIED, "%s", verdict.Detail)
 			}
 			if token.CoversJob(job).Code != record.OK { // show nothing that the task inherits from its job
 				job = nil
@@ -41,7 +41,7 @@ func getWork(id, by string) View {
 		}
 		desc, err := describeWork(task, job)
 		if err != nil {
-			return Failure(api.Code_INVALID, "%v", err)
+			return ErrorReply(api.Code_INVALID, "%v", err)
 		}
 		hideEnvironment(desc.Work, readerToken(s, by), task.By, task.Options)
 		if job != nil {

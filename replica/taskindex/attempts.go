@@ -34,9 +34,9 @@ type spanPicker struct {
 func (r *reader) listAttempts(request *api.ListAttempts) *api.Reply {
 	switch {
 	case request.Limit > MaxAttempts:
-		return apiconv.Failure(api.Code_LIMIT, "the request asks for %d attempts, but a list can have at most %d", request.Limit, MaxAttempts)
+		return apiconv.ErrorReply(api.Code_LIMIT, "the request asks for %d attempts, but a list can have at most %d", request.Limit, MaxAttempts)
 	case request.Window < 0:
-		return apiconv.Failure(api.Code_INVALID, "the window cannot be negative")
+		return apiconv.ErrorReply(api.Code_INVALID, "the window cannot be negative")
 	}
 	picker := &spanPicker{reader: r, request: request, limit: int(cmp.Or(request.Limit, defaultAttempts))}
 	if request.Task != "" {

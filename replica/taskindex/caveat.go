@@ -15,7 +15,7 @@ const (
 )
 
 func (d *contents) caveatOf(t *record.Task) caveat {
-	if d.state.Owes(t) {
+	if d.state.IsOwedReply(t) {
 		return owed
 	}
 	return noCaveat

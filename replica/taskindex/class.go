@@ -50,7 +50,7 @@ func traitsOf(t *record.Task, wait record.WaitReason) traits {
 	tr := traits{scope: scopeOf(t), state: t.State, hasErrorText: len(t.Causes) > 0, wait: wait}
 	// Circling means that so many workers have stopped during its attempts that the task may never
 	// end.
-	tr.retrying = !t.State.Final() && (t.Failures > 0 || t.Losses >= record.SuspectLosses || t.Circling())
+	tr.retrying = !t.State.Final() && (t.Failures > 0 || t.Losses >= record.SuspectLosses || t.IsOftenCutShort())
 	if t.State == record.Failed || tr.retrying {
 		tr.hasErrorText = true
 		tr.answered = t.Answered()

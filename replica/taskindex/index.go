@@ -221,7 +221,7 @@ func (ix *Index) Answer(ctx context.Context, call *api.Call, token *record.Token
 		reply = &api.Reply{Result: &api.Reply_Overview{Overview: r.overview()}}
 	}
 	if r.err != nil {
-		return apiconv.Failure(api.Code_UNAVAILABLE, "%v", r.err)
+		return apiconv.ErrorReply(api.Code_UNAVAILABLE, "%v", r.err)
 	}
 	return reply
 }

@@ -42,7 +42,7 @@ func appendConcerns(hashes []propertyHash, t *record.Task) []propertyHash {
 func (r *reader) namespaceActivity(request *api.GetActivity) *api.Reply {
 	thisNamespace, err := group.NewFilter(request.Namespace)
 	if err != nil || !record.ValidName(request.Namespace) {
-		return apiconv.Failure(api.Code_INVALID, "%.200q is not the name of a namespace", request.Namespace)
+		return apiconv.ErrorReply(api.Code_INVALID, "%.200q is not the name of a namespace", request.Namespace)
 	}
 	out := &api.Activity{Indexing: r.indexing}
 	r.step(func(s *scheduler.State) {

@@ -44,12 +44,12 @@ type searcher struct {
 func (r *reader) search(request *api.SearchTasks) *api.Reply {
 	limit := cmp.Or(request.GetList().GetLimit(), apiconv.DefaultListed)
 	if limit > apiconv.MaxListed {
-		return apiconv.Failure(api.Code_LIMIT, "the request asks for %d tasks, but a list can have at most %d", limit, apiconv.MaxListed)
+		return apiconv.ErrorReply(api.Code_LIMIT, "the request asks for %d tasks, but a list can have at most %d", limit, apiconv.MaxListed)
 	}
 	f, filterErr := r.newFilter(request)
 	from, cursorErr := parseCursor(request.GetList().GetFrom())
 	if err := cmp.Or(filterErr, cursorErr); err != nil {
-		return apiconv.Failure(api.Code_INVALID, "%v", err)
+		return apiconv.ErrorReply(api.Code_INVALID, "%v", err)
 	}
 	q := &searcher{reader: r, request: request, filter: f, limit: int(limit), cursor: from, list: &api.TaskList{}, listed: map[string]bool{}}
 	// Find out which of the two parts can have matching tasks.

@@ -209,7 +209,7 @@ func checkDependencies(id string, t *record.Timing) *Refusal {
 func checkCapabilities(subject string, list []string, limit int) *Refusal {
 	if len(list) > limit {
 		noun := "labels"
-		if kinds.Hosted(list) {
+		if kinds.HasHandlers(list) {
 			noun = "labels and handlers"
 		}
 		return overLimit("%s %d %s; the limit is %d", subject, len(list), noun, limit)

@@ -19,9 +19,9 @@ import (
 // ProgramNeed is the need of the tasks that run compiled programs.
 var ProgramNeed = kinds.Of(string(kinds.Program), "").Capability("")
 
-// OnlyCalls returns the refusal for a token with the role "call" that requests anything but the
+// RefuseNonCall returns the refusal for a token with the role "call" that requests anything but the
 // call of a deployed method.
-func (t *Token) OnlyCalls() Result {
+func (t *Token) RefuseNonCall() Result {
 	return Refuse(Denied, "token %s has the role call, so it can only call deployed methods", t.ID)
 }
 
@@ -69,7 +69,7 @@ func (t *Token) CouldOwn(task *Task) Result {
 	case t.Role != RoleCall:
 		return Result{Code: OK}
 	case !task.isClientCall():
-		return t.OnlyCalls()
+		return t.RefuseNonCall()
 	}
 	return t.CoversCallBody(task.ReadBody())
 }

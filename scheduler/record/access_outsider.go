@@ -32,7 +32,7 @@ func (t *Task) Requester() string {
 		return deployment.By
 	}
 	if t.Options.OutsiderParts() != 0 {
-		return t.By + kinds.WithOutsider // the suffix makes an ID that no token has
+		return t.By + kinds.OutsiderSuffix // the suffix makes an ID that no token has
 	}
 	return t.By
 }

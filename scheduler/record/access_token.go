@@ -203,7 +203,7 @@ func (t *Token) Admits(task *Task) bool {
 			return false
 		}
 	}
-	if task.Options != nil && kinds.Hosted(task.Options.Needs) { // the task calls a handler
+	if task.Options != nil && kinds.HasHandlers(task.Options.Needs) { // the task calls a handler
 		return t.CoversHandlers(task.Options.Needs).Code == OK
 	}
 	// A task without any namespace has only its queue for a pattern to match. So the token must be

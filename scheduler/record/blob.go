@@ -162,9 +162,11 @@ func (c *Submit) HasMethodArguments(level uint64) bool {
 	return attached != nil && attached.Input != nil
 }
 
-// Holds reports whether a task has attachments that it has not released, so that the farm must keep
+// HoldsAttachments reports whether a task has attachments that it has not released, so that the farm must keep
 // their chunks.
-func (t *Task) Holds() bool { return t.Options.AttachedOrNil() != nil && !t.Options.Released }
+func (t *Task) HoldsAttachments() bool {
+	return t.Options.AttachedOrNil() != nil && !t.Options.Released
+}
 
 // LacksAttachments reports whether a task has released its attachments, so that it cannot run
 // again.
@@ -193,7 +195,7 @@ func (t *Task) StoredBytes() uint64 {
 	for i := range t.Earlier {
 		size += uint64(len(t.Earlier[i].Outcome))
 	}
-	if t.Holds() {
+	if t.HoldsAttachments() {
 		size += t.Options.Attached.size()
 	}
 	if m := t.OutputFiles(); m != nil {

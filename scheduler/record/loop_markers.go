@@ -158,7 +158,7 @@ func (m *LoopMarker) WasEmptiedBy(version Version) bool {
 	for _, v := range m.Variables {
 		// ResetAt is set if the variable again has its content from before the loop.
 		isEmptied := v.Overwriter == version.Task && v.ResetAt != 0 && v.RepeatedBy == ""
-		mayBeReset := v.Absorbed == "" && group.LacksName(version.Task)
+		mayBeReset := v.Absorbed == "" && group.HasGeneratedRoot(version.Task)
 		if isEmptied && !mayBeReset {
 			emptied++
 		}

@@ -93,11 +93,11 @@ type StageLookup struct {
 	Cost         uint64     // for the work budget of the log entry
 }
 
-// EnterWith lets a task of the job keep the place in the queue that its first input had in the
+// InheritOrder lets a task of the job keep the place in the queue that its first input had in the
 // earlier stage. So an input passes all stages before later inputs begin, and a broken stage shows
 // early. product is what that input has left in the earlier job. An earlier job of another token
 // gives no such advantage, nor does one that had ended before the job was created.
-func (l *StageLookup) EnterWith(product *Product, earlier, job *Job) {
+func (l *StageLookup) InheritOrder(product *Product, earlier, job *Job) {
 	overlaps := !earlier.hasEnded() || earlier.Finished >= job.Created
 	if overlaps && earlier.By == job.By {
 		entryOrder := cmp.Or(product.Task.StageFacts().entryOrder, product.Task.Order)
@@ -217,9 +217,9 @@ func (s *StoredOutcome) get() *outcome.Outcome {
 	return s.decoded
 }
 
-// Lack reports whether an input of the task is without a result. If it was skipped, reason says
+// LacksResult reports whether an input of the task is without a result. If it was skipped, reason says
 // why.
-func (s *StoredOutcome) Lack(index int) (isLacking bool, reason string) {
+func (s *StoredOutcome) LacksResult(index int) (isLacking bool, reason string) {
 	task := s.Task
 	switch {
 	case task.State == Succeeded:

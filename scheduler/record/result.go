@@ -64,14 +64,14 @@ func Refuse(code Code, format string, args ...any) Result {
 
 // NoRoom refuses a submission or an upload that can succeed after others have ended.
 func NoRoom(format string, args ...any) Result {
-	r := Crowded(format, args...)
+	r := RefuseTemporarily(format, args...)
 	r.Full = true
 	return r
 }
 
-// Crowded refuses a command because of a limit that other work has reached. It sets Passing. Unlike
+// RefuseTemporarily refuses a command because of a limit that other work has reached. It sets Passing. Unlike
 // NoRoom it does not set Full, so no node waits for a change.
-func Crowded(format string, args ...any) Result {
+func RefuseTemporarily(format string, args ...any) Result {
 	r := Refuse(Limit, format, args...)
 	r.Passing = true
 	return r

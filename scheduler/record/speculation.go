@@ -70,7 +70,7 @@ func (s *JobSpeculation) Covers(task *Task, level uint64) bool {
 		return s.Mode == SpeculateAlways && !task.WritesGrantedFolder()
 	}
 	// A cell states no kind of work, and its needs name no handler.
-	isCell := task.Options == nil || (task.Options.Work == "" && !kinds.Hosted(task.Options.Needs))
+	isCell := task.Options == nil || (task.Options.Work == "" && !kinds.HasHandlers(task.Options.Needs))
 	return s.Mode == SpeculateAlways || (s.Mode == SpeculateCells && isCell)
 }
 
@@ -160,7 +160,7 @@ func (s *TaskSpeculation) append(b []byte) []byte {
 	return b
 }
 
-// readTaskSpeculation leaves the record of the second attempt incomplete. [Task.DescribeSecond]
+// readTaskSpeculation leaves the record of the second attempt incomplete. [Task.CopyToSecondAttempt]
 // completes it.
 func readTaskSpeculation(r *wire.Reader) *TaskSpeculation {
 	s := &TaskSpeculation{Highest: uint32(r.Uint()), FailedOn: ReadStrings(r), Mishaps: r.Byte(), HasFailed: r.Bool(), Ended: r.Int()}
@@ -224,8 +224,8 @@ func (t *Task) RunsOn(worker string, incarnation uint64) bool {
 // NextAttempt returns the number of the task's next attempt.
 func (t *Task) NextAttempt() uint32 { return max(t.Attempt, t.Speculation().Highest) + 1 }
 
-// DescribeSecond copies what a worker needs of the task into the record of its second attempt.
-func (t *Task) DescribeSecond(second *Task) {
+// CopyToSecondAttempt copies what a worker needs of the task into the record of its second attempt.
+func (t *Task) CopyToSecondAttempt(second *Task) {
 	second.ID, second.Job, second.Kind, second.Body, second.By = t.ID, t.Job, t.Kind, t.Body, t.By
 	second.Separate = t.Separate
 	second.Timeout, second.Retries, second.Priority = t.Timeout, t.Retries, t.Priority

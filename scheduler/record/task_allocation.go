@@ -57,7 +57,7 @@ func (c *Submit) WithAllocationLabel(parent *Task, level uint64) *Submit {
 	if c.Options != nil {
 		options = *c.Options
 	}
-	needsHandler := kinds.Hosted(options.Needs)
+	needsHandler := kinds.HasHandlers(options.Needs)
 	if needsHandler || slices.ContainsFunc(options.Needs, isLabel) {
 		return c
 	}

@@ -108,9 +108,9 @@ func (t *Task) Awaits() (ids []string) {
 	return ids
 }
 
-// SeeFailedDependency returns a clause for the end of a refusal, which advises a retry of the first
+// RetryAdvice returns a clause for the end of a refusal, which advises a retry of the first
 // dependency that has not succeeded. It returns "" if no retry can help.
-func (tm *Timing) SeeFailedDependency() string {
+func (tm *Timing) RetryAdvice() string {
 	i := slices.IndexFunc([]byte(tm.EndStates), func(state byte) bool { return state != HasSucceeded && state != StillLive })
 	if i < 0 || tm.EndStates[i] == IsGone {
 		return ""

@@ -167,9 +167,9 @@ func DecodeTask(b []byte) (*Task, error) {
 	return task, r.Done()
 }
 
-// MustTask decodes the record of a finished task. It panics on an error, because the cause is a
+// MustDecodeTask decodes the record of a finished task. It panics on an error, because the cause is a
 // bug or a damaged disk and the node must not continue.
-func MustTask(rec []byte) *Task {
+func MustDecodeTask(rec []byte) *Task {
 	task, err := DecodeTask(rec)
 	if err != nil {
 		panic("scheduler: finished task: " + err.Error())
@@ -177,9 +177,9 @@ func MustTask(rec []byte) *Task {
 	return task
 }
 
-// LeaveRecord gives a decoded task that becomes live its own copies of its byte slices. These would
+// CloneBuffers gives a decoded task that becomes live its own copies of its byte slices. These would
 // otherwise keep its whole record in memory, and often the records beside it.
-func (t *Task) LeaveRecord() {
+func (t *Task) CloneBuffers() {
 	t.Body = bytes.Clone(t.Body)
 	for i := range t.Earlier {
 		t.Earlier[i].Outcome = bytes.Clone(t.Earlier[i].Outcome)

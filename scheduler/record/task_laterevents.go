@@ -137,16 +137,16 @@ func (t *Task) keepLaterEvents(known LaterEventSet) {
 	}
 }
 
-// NoteRemoval records that a namespace is removed.
-func (l LaterEventList) NoteRemoval(namespace string, at Moment) {
+// RecordRemoval records that a namespace is removed.
+func (l LaterEventList) RecordRemoval(namespace string, at Moment) {
 	if at.Level >= since.RecordedLaterEvents {
 		l.recordEvent(removalSubject(namespace), at.Now, 0)
 	}
 }
 
-// NoteSuccess records that a task has succeeded. A message counts even if it has changed no
+// RecordSuccess records that a task has succeeded. A message counts even if it has changed no
 // variable: the bike above was still parked when the second message said so.
-func (l LaterEventList) NoteSuccess(task *Task, level uint64) {
+func (l LaterEventList) RecordSuccess(task *Task, level uint64) {
 	if level < since.RecordedLaterEvents {
 		return
 	}

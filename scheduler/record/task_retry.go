@@ -93,8 +93,8 @@ func hashAttempt(id string, attempt uint32) uint64 {
 	return h ^ h>>29
 }
 
-// EndsWith reports whether a running task fails for good if its attempt ends with a status.
-func (t *Task) EndsWith(status Status) bool {
+// FailsForGoodOn reports whether a running task fails for good if its attempt ends with a status.
+func (t *Task) FailsForGoodOn(status Status) bool {
 	isLast := t.Failures >= t.Retries || t.Cancelling
 	return status == Permanent || (status == Failure && isLast)
 }

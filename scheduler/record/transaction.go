@@ -278,8 +278,8 @@ func Reserve(id string, namespaces []string) *Submit {
 	return &Submit{ID: id, Kind: Commit, Options: task.Options}
 }
 
-// Reserves reports whether the task is a reservation whose Commit has not arrived.
-func (t *Task) Reserves() bool {
+// IsOpenReservation reports whether the task is a reservation whose Commit has not arrived.
+func (t *Task) IsOpenReservation() bool {
 	return t.Kind == Commit && len(t.Body) == 0 && t.Timing().Within > 0
 }
 

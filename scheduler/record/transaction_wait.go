@@ -9,7 +9,7 @@ import (
 )
 
 // A transaction can wait outside its namespace queues for three reasons: its code waits for a
-// [Condition], a limit holds it back ([Standing]), or no worker could run it ([Task.Strands]).
+// [Condition], a limit holds it back ([Standing]), or no worker could run it ([Task.ShouldBeStranded]).
 
 // Blocked reports whether the task waits for a change of one of its namespaces.
 func (t *Task) Blocked() bool {
@@ -178,9 +178,9 @@ func (t *Task) MayClaim() bool {
 	return true
 }
 
-// Strands reports whether a transaction must stay out of its namespace queues, because no worker
+// ShouldBeStranded reports whether a transaction must stay out of its namespace queues, because no worker
 // could run it.
-func (t *Task) Strands(level uint64) bool {
+func (t *Task) ShouldBeStranded(level uint64) bool {
 	if level < since.StrandedTransactions || t.State != Queued || !t.Placing.Joined() {
 		return false
 	}

@@ -78,12 +78,12 @@ func (t *Task) ToleratesLosses() bool { return t.LossLimit() > DefaultLossLimit 
 // LostTooOften reports whether the task has lost so many workers that it fails.
 func (t *Task) LostTooOften() bool { return t.Losses >= t.LossLimit() }
 
-// SettleLoss applies the loss limit to a task that has been taken from a lost worker, and reports
+// ApplyLossLimit applies the loss limit to a task that has been taken from a lost worker, and reports
 // whether the task fails. lost has all tasks that were taken from that worker.
 //
 // The limit 1 promises that a loss never repeats the task. A worker can begin a task without a
 // report, so the loss counts against such a task even if it was not blamed.
-func (t *Task) SettleLoss(lost []*Task) (fails bool) {
+func (t *Task) ApplyLossLimit(lost []*Task) (fails bool) {
 	switch {
 	case t.LossLimit() == 1 && t.Losses == 0:
 		t.Losses++
@@ -307,9 +307,9 @@ type CutShort struct {
 	Insists bool  // the task waits for a worker with the time in Timing.Needed
 }
 
-// Circling reports whether so many workers have stopped during the attempts of the task that it may
+// IsOftenCutShort reports whether so many workers have stopped during the attempts of the task that it may
 // never finish.
-func (t *Task) Circling() bool {
+func (t *Task) IsOftenCutShort() bool {
 	c := t.Timing().CutShort
 	return c.InVain >= CirclingInVain || c.All >= CirclingAtAll
 }

@@ -86,7 +86,7 @@ func TestTheLastMarkTakesItsFolder(t *testing.T) {
 	dir := t.TempDir()
 	first, second := create(t, dir), create(t, dir)
 	Remove(first.Mark.Path)
-	if left := Beside(first.Mark.Path); len(left) != 1 || left[0].Path != second.Mark.Path || left[0].Owner != (Owner{"me.1", "job"}) {
+	if left := MarksBeside(first.Mark.Path); len(left) != 1 || left[0].Path != second.Mark.Path || left[0].Owner != (Owner{"me.1", "job"}) {
 		t.Errorf("%v are left", left)
 	}
 	if rule, _ := os.ReadFile(filepath.Join(dir, MarksName, ignoreName)); string(rule) != "*\n" {

@@ -169,8 +169,8 @@ type Mark struct {
 	Changed time.Time
 }
 
-// Beside returns the marks in the folder of a mark, as far as this user can read them.
-func Beside(mark string) (marks []Mark) {
+// MarksBeside returns the marks in the folder of a mark, as far as this user can read them.
+func MarksBeside(mark string) (marks []Mark) {
 	entries, _ := os.ReadDir(filepath.Dir(mark))
 	for _, e := range entries {
 		path := filepath.Join(filepath.Dir(mark), e.Name())

@@ -164,10 +164,10 @@ func reachable[T comparable](links map[edge[T]]bool, starts ...T) map[T]bool {
 	return found
 }
 
-// RecordUse records the named files of a task of the job that the client continues, for Changes.
+// RecordFilesInUse records the named files of a task of the job that the client continues, for Changes.
 // That job cannot run an input again, so Changes must also report the files that all its inputs
 // name, and the files of a running input. Finder.Changed compares the files of finished inputs.
-func (v *Visit) RecordUse(t *api.Task, isRunning bool) {
+func (v *Visit) RecordFilesInUse(t *api.Task, isRunning bool) {
 	for _, file := range t.Named {
 		if file.Appended || (!isRunning && !file.Common) {
 			continue
@@ -183,7 +183,7 @@ func (v *Visit) RecordUse(t *api.Task, isRunning bool) {
 // Knows reports whether the ledger has a visit of a job.
 func (v *Visit) Knows(job *api.Job) bool { return v.ledger.visit(job.Id).Created == job.Created }
 
-// RecordReads is RecordUse for a client without a Finder. It records each named file of a task,
+// RecordReads is RecordFilesInUse for a client without a Finder. It records each named file of a task,
 // except those that the task has written.
 func (v *Visit) RecordReads(t *api.Task) {
 	read, written := &api.Task{}, t.GetLeft().GetWritten()
@@ -193,7 +193,7 @@ func (v *Visit) RecordReads(t *api.Task) {
 		}
 	}
 	const isRunning = true // so that the files of single inputs count too
-	v.RecordUse(read, isRunning)
+	v.RecordFilesInUse(read, isRunning)
 }
 
 // accepts reports whether the user accepts the change of a named file for a job that continues, or

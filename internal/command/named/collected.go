@@ -104,9 +104,9 @@ func (f *Finder) Restate(work *api.Work, earlier *api.Task) {
 	}
 }
 
-// Extended returns the path of a common file that had rows at the call of Collectors, and to which
+// GrowingCommonFile returns the path of a common file that had rows at the call of Collectors, and to which
 // the job adds more, or "". With allowHeader, the first line is no row.
-func (f *Finder) Extended(job *api.Job, allowHeader bool) string {
+func (f *Finder) GrowingCommonFile(job *api.Job, allowHeader bool) string {
 	isRunning := job.Succeeded+job.Failed < job.Total
 	for _, path := range slices.Sorted(maps.Keys(f.common)) {
 		common := f.common[path]

@@ -17,13 +17,13 @@ const (
 	errorPart  = "error"
 )
 
-// Beside collects inputs with their results and errors as the rows of one table.
+// ResultTable collects inputs with their results and errors as the rows of one table.
 //
 // The columns of the inputs come first, then those of the results, and then "error". An object has
 // its keys as columns. Another value is in "input" or "result", and a list in "result1", "result2"
 // and so on. Declare can keep a list or map in one column. If a name is taken, in upper or lower
 // case, the later column gets "input_" or "result_" before it. The name "error" is always taken.
-type Beside struct {
+type ResultTable struct {
 	rows *Table // the name of each column is its part, "_" and its own name
 
 	input, result rowLayout
@@ -36,21 +36,21 @@ type Beside struct {
 // Renaming is the old and the new name of a column.
 type Renaming struct{ From, To string }
 
-// NewBeside returns an empty table. The caller must close it.
-func NewBeside() (*Beside, error) {
+// NewResultTable returns an empty table. The caller must close it.
+func NewResultTable() (*ResultTable, error) {
 	rows, err := NewTable()
 	if err != nil {
 		return nil, err
 	}
-	return &Beside{rows: rows}, nil
+	return &ResultTable{rows: rows}, nil
 }
 
 // Close releases the rows.
-func (b *Beside) Close() error { return b.rows.Close() }
+func (b *ResultTable) Close() error { return b.rows.Close() }
 
 // Declare sets the schemas of the inputs and results, which can be nil, for a file of a format.
 // Call it before any Add.
-func (b *Beside) Declare(input, result *Schema, f Format) error {
+func (b *ResultTable) Declare(input, result *Schema, f Format) error {
 	b.nested = f == Parquet
 	// An input that is a map comes from a row of a file, so its keys stay columns in any format.
 	isRow := input.is(Map)
@@ -65,7 +65,7 @@ func (b *Beside) Declare(input, result *Schema, f Format) error {
 }
 
 // Add adds one row. input and result are JSON values or nil, and failure is "" for a success.
-func (b *Beside) Add(input, result json.RawMessage, failure string) error {
+func (b *ResultTable) Add(input, result json.RawMessage, failure string) error {
 	row := appendPart([]byte{'{'}, inputPart, &b.input, input)
 	row = appendPart(row, resultPart, &b.result, result)
 	row = append(row, `"`+errorPart+`":`...)
@@ -105,7 +105,7 @@ func appendPart(row []byte, part string, layout *rowLayout, value []byte) []byte
 
 // Table returns the rows with the final names of their columns. The caller must close the table,
 // and no Add may follow.
-func (b *Beside) Table() (*Table, error) {
+func (b *ResultTable) Table() (*Table, error) {
 	out, err := NewTable()
 	if err != nil || (b.rows.IsBlank() && len(b.input.fixed) == 0) {
 		return out, err
@@ -117,7 +117,7 @@ func (b *Beside) Table() (*Table, error) {
 }
 
 // fill gives an empty table its columns and rows.
-func (b *Beside) fill(out *Table) error {
+func (b *ResultTable) fill(out *Table) error {
 	sources := map[string]string{errorPart: errorPart} // for each column of out, its name in b.rows
 	taken := map[string]bool{errorPart: true}
 	// addPart adds the columns of the inputs or of the results, and renames those that clash.
@@ -146,7 +146,7 @@ func (b *Beside) fill(out *Table) error {
 
 // copyRows writes the collected rows to out, with the final names as their keys. sources has the
 // name in b.rows for each column of out.
-func (b *Beside) copyRows(out *Table, sources map[string]string) error {
+func (b *ResultTable) copyRows(out *Table, sources map[string]string) error {
 	var keys [][]byte // of the columns that have values
 	var order []int   // their positions in b.rows
 	for _, name := range out.columns {
@@ -171,7 +171,7 @@ func (b *Beside) copyRows(out *Table, sources map[string]string) error {
 }
 
 // columnsOf returns the names of the columns of a part, without the prefix of that part.
-func (b *Beside) columnsOf(part string) (names []string) {
+func (b *ResultTable) columnsOf(part string) (names []string) {
 	for _, prefixed := range b.rows.columns {
 		if name, ok := strings.CutPrefix(prefixed, part+"_"); ok {
 			names = append(names, name)
@@ -182,7 +182,7 @@ func (b *Beside) columnsOf(part string) (names []string) {
 
 // inputColumns returns the names of the columns of the inputs, spelled as in the inputs' keys. A
 // file with a schema, and a table without rows, begin with a column for each declared field.
-func (b *Beside) inputColumns() []string {
+func (b *ResultTable) inputColumns() []string {
 	present := b.columnsOf(inputPart)
 	if !b.nested && b.rows.Len() > 0 {
 		return present

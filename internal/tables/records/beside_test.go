@@ -23,7 +23,7 @@ func TestBeside(t *testing.T) {
 		{"formulas", [][3]string{{`"=1+1"`, ``, "@x"}}, "input,error\n'=1+1,'@x\n"},
 		{"nothing", nil, ""},
 	} {
-		b, err := NewBeside()
+		b, err := NewResultTable()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -56,7 +56,7 @@ func TestNameArguments(t *testing.T) {
 }
 
 func BenchmarkBeside(b *testing.B) {
-	rows, err := NewBeside()
+	rows, err := NewResultTable()
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -108,9 +108,9 @@ func (n Need) Element() Need {
 	}
 }
 
-// Welcomes reports whether the work has a place for a column that the file does not store, such as
+// AcceptsExtraColumn reports whether the work has a place for a column that the file does not store, such as
 // one that comes from the name of a folder.
-func (n Need) Welcomes(column string) bool {
+func (n Need) AcceptsExtraColumn(column string) bool {
 	if n.kind() == Struct {
 		member, used := n.Member(column)
 		return used && (member.typ != nil || n.keepsAll)

@@ -239,7 +239,7 @@ func TestSchemaWithInputs(t *testing.T) {
 		"whole numbers": {{`{"B":[1]}`, `{"A":1,"At":null}`, ""}, {`{"B":null,"a":2}`, ``, "no"}},
 	} {
 		sig := declaredFunction(t, "func(struct{ A float64 `json:\"a\"`; B []int }) struct{ A float64; At *Moment }")
-		b, err := records.NewBeside()
+		b, err := records.NewResultTable()
 		must(t, err)
 		defer b.Close()
 		must(t, b.Declare(records.InputSchema(sig), records.ResultSchema(sig), records.Parquet))

@@ -99,7 +99,7 @@ func (p *parquetFile) addPartitions(partitions []partition, row records.Need, fr
 // name or the work has no place for it. Work that takes whole rows has not asked for the column, so
 // the user gets a note about its origin.
 func (p *parquetFile) addComputed(name, origin string, row records.Need, value func(row int) records.Cell) {
-	if !row.Welcomes(name) || slices.ContainsFunc(p.fields, func(f *field) bool { return strings.EqualFold(f.name, name) }) {
+	if !row.AcceptsExtraColumn(name) || slices.ContainsFunc(p.fields, func(f *field) bool { return strings.EqualFold(f.name, name) }) {
 		return
 	}
 	p.fields = append(p.fields, &field{name: name, computed: value})

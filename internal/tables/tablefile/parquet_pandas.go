@@ -85,7 +85,7 @@ func (frame *pandasFrame) addRangeIndex(p *parquetFile, row records.Need) {
 		p.addComputed(index.Name, "the index of pandas", row, func(rowNumber int) records.Cell {
 			return numberCell(strconv.FormatInt(index.Start+int64(rowNumber-1)*index.Step, 10))
 		})
-	} else if p.rows > 0 && row.Welcomes(index.Name) && !row.IsCommand() {
+	} else if p.rows > 0 && row.AcceptsExtraColumn(index.Name) && !row.IsCommand() {
 		p.addNote("lacks the values of its index %.40q, because it is a part of a larger table; write it with index=True", index.Name)
 	}
 }

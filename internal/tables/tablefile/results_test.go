@@ -158,7 +158,7 @@ func (mentionsAll) Mentions(string) bool { return true }
 
 func TestPartsBesideInputs(t *testing.T) {
 	sig := declaredFunction(t, "func([]int) map[string]bool")
-	b, err := records.NewBeside()
+	b, err := records.NewResultTable()
 	must(t, err)
 	defer b.Close()
 	must(t, b.Declare(records.InputSchema(sig), records.ResultSchema(sig), records.Parquet))

@@ -34,10 +34,10 @@ func IsGenerated(task string) bool {
 	return hasOnlyIDDigits && (suffix == "" || isNumber)
 }
 
-// LacksName reports whether a task, or the client's task from which it descends, has a generated
+// HasGeneratedRoot reports whether a task, or the client's task from which it descends, has a generated
 // ID. A script that starts again cannot recognize such work, and repeats it. The scheduler uses
 // this function, so a change needs a feature level.
-func LacksName(task string) bool {
+func HasGeneratedRoot(task string) bool {
 	// The ID of a subtask begins with its first ancestor's ID and a slash.
 	root, _, _ := strings.Cut(task, "/")
 	return IsGenerated(root)

@@ -65,9 +65,9 @@ func HandlerIn(capabilities []string) string {
 	return ""
 }
 
-// Hosted reports whether a list of capabilities names a handler. A worker with such a list is a
+// HasHandlers reports whether a list of capabilities names a handler. A worker with such a list is a
 // program of the user, and runs only handlers.
-func Hosted(capabilities []string) bool {
+func HasHandlers(capabilities []string) bool {
 	for _, c := range capabilities {
 		if _, ok := HandlerOf(c); ok {
 			return true
@@ -136,10 +136,10 @@ func WithLevel(needs []string, level uint64) []string {
 // sandbox. No task needs it.
 const noSandboxPrefix = "no-sandbox:"
 
-// WithOutsider is appended to the ID of a task's token in its assignment, if another token (an
+// OutsiderSuffix is appended to the ID of a task's token in its assignment, if another token (an
 // outsider) has started or chosen the task. The result matches the owner of no worker (see
 // NoSandboxCapability), so a worker of any release keeps the task in the sandbox.
-const WithOutsider = "+outsider"
+const OutsiderSuffix = "+outsider"
 
 // NoSandboxCapability returns the capability of a worker without the sandbox. owner is the only
 // token whose programs and commands it runs, or empty.

@@ -7,8 +7,8 @@ import (
 
 // This file words the lists of an object's timers and open requests in messages for people.
 
-// NamedTimers is the greatest number of timers or requests that one list names.
-const NamedTimers = 5
+// MaxListedTimers is the greatest number of timers or requests that one list names.
+const MaxListedTimers = 5
 
 // TimerTitle names a timer for people. Its method is empty if it is a cell.
 func TimerTitle(id, method string) string {
@@ -40,7 +40,7 @@ func countedList(noun string, count int, titles []string) string {
 	if count != 1 {
 		text += "s"
 	}
-	titles = titles[:min(len(titles), NamedTimers)]
+	titles = titles[:min(len(titles), MaxListedTimers)]
 	if len(titles) == 0 {
 		return text
 	}

@@ -39,7 +39,7 @@ var furtherProblems = []func(*Facts){
 	func(f *Facts) { f.Overview.Waiting[0].Stuck, f.Overview.Waiting[0].Cause = true, "failures" },
 	func(f *Facts) { f.Status.Level, f.LargestLoops = 10, []*api.Step{{Id: "film", FileBytes: 9 << 20}} },
 	func(f *Facts) {
-		f.LargestLoops = slices.Repeat([]*api.Step{{Id: "film", FileBytes: 9 << 20}}, NamedLoops)
+		f.LargestLoops = slices.Repeat([]*api.Step{{Id: "film", FileBytes: 9 << 20}}, MaxListedLoops)
 	},
 	func(f *Facts) { f.Status.Nodes[0].Voter, f.Status.Nodes[1].Reachable = true, false },
 	func(f *Facts) {

@@ -40,8 +40,8 @@ func keepsLosing(l *api.Step) bool {
 	return beginsStoreIntervals && l.LossesInRow >= problemLosses
 }
 
-// NamedLoops is the number of loops that a problem names as the holders of space.
-const NamedLoops = 3
+// MaxListedLoops is the number of loops that a problem names as the holders of space.
+const MaxListedLoops = 3
 
 // LacksSpace reports whether a disk is low, or the limit of files is near.
 func LacksSpace(status *api.Status, limits []*api.LimitUsage) bool {

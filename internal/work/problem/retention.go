@@ -53,7 +53,7 @@ func (f *finder) lostFailures() {
 			whose, list = "several queues", listFailed
 		}
 		f.add(Lost, q.Queue, see(list), "farm has removed failed tasks of %s early, because there are too many: they stay for %s instead of %s",
-			whose, Stay(time.Duration(q.Failed)), Stay(time.Duration(retention.Usual)))
+			whose, FormatRetention(time.Duration(q.Failed)), FormatRetention(time.Duration(retention.Usual)))
 	}
 }
 
@@ -73,9 +73,9 @@ func (f *finder) expiredFailures() {
 	}
 }
 
-// Stay describes the time for which tasks stay. It rounds down, so that the text never promises too
+// FormatRetention describes the time for which tasks stay. It rounds down, so that the text never promises too
 // much.
-func Stay(d time.Duration) string {
+func FormatRetention(d time.Duration) string {
 	const day = 24 * time.Hour
 	switch {
 	case d >= 2*day:

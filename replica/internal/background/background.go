@@ -65,8 +65,8 @@ func NewReminder(log *slog.Logger, message string) *Reminder {
 	return &Reminder{log: log, message: message, next: time.Now().Add(RemindAfter)}
 }
 
-// Say logs the problem if a message is due.
-func (r *Reminder) Say(problem error) {
+// LogIfDue logs the problem if a message is due.
+func (r *Reminder) LogIfDue(problem error) {
 	if r.Due() {
 		r.next = time.Now().Add(remindEvery)
 		r.log.Warn(r.message, "because", problem)
@@ -76,5 +76,5 @@ func (r *Reminder) Say(problem error) {
 // Due reports whether Say would log the problem.
 func (r *Reminder) Due() bool { return time.Now().After(r.next) }
 
-// Over records that the problem has passed, so that the delay RemindAfter begins again.
-func (r *Reminder) Over() { r.next = time.Now().Add(RemindAfter) }
+// Reset records that the problem has passed, so that the delay RemindAfter begins again.
+func (r *Reminder) Reset() { r.next = time.Now().Add(RemindAfter) }

@@ -118,14 +118,14 @@ func (k *Keeper) maintain(ctx context.Context) {
 			nextSweep = time.Now().Add(sweepEvery)
 		}
 		if err != nil && ctx.Err() == nil {
-			reminder.Say(err)
+			reminder.LogIfDue(err)
 		}
 		// While work is left, the next round comes soon, even without a hint.
 		wait := time.Until(nextSurvey)
 		if k.needsSweep() || k.inventory.hasWork() {
 			wait = fetchDelay
 		} else {
-			reminder.Over()
+			reminder.Reset()
 		}
 		if !k.awaitHint(ctx, wait) {
 			return

@@ -20,7 +20,7 @@ const maxWorkerLevel = 255
 // release of farm than the nodes. It adds a capability to the Hello for each feature level that the
 // machine supports. It does nothing for the workers of nodes, and for workers with handlers.
 func (d *Dispatcher) acceptMachine(hello *api.Hello, token string) error {
-	hasHandlers := kinds.Hosted(hello.Has)
+	hasHandlers := kinds.HasHandlers(hello.Has)
 	belongsToNode := hello.Level == 0 && token == ""
 	if hasHandlers || belongsToNode {
 		return nil

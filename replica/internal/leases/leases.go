@@ -295,7 +295,7 @@ func (t *SessionTable) Open(state *scheduler.State, hello *api.Hello, link Link,
 	}
 	session := &Session{
 		link: link, worker: hello.Worker, incarnation: hello.Incarnation, lastMessage: now,
-		hasHandlers: kinds.Hosted(hello.Has), host: hello.Host, drainTimeout: drainTimeoutOf(hello),
+		hasHandlers: kinds.HasHandlers(hello.Has), host: hello.Host, drainTimeout: drainTimeoutOf(hello),
 		traceOf: t.TraceOf, pinned: t.Pinned, fastPaths: t.fastPaths, defaultSpace: &t.DefaultSpace,
 		assigned: map[string]uint32{}, began: map[string]uint32{}, knownJobs: map[string]bool{},
 		copyVersions: map[string]uint64{}, formerCopies: map[string]time.Time{},

@@ -29,7 +29,7 @@ func addMethod(state *scheduler.State, task *record.Task, assignment *api.Assign
 	deployment := task.Deployment()
 	if deployment == nil {
 		// OtherCode names a message with another program that waits in the namespace.
-		assignment.OtherCode = state.OtherCode(task)
+		assignment.OtherCode = state.MessageWithOtherProgram(task)
 		// HasNewCode means that no later call, whose program could be newer, has run before this
 		// one.
 		isLaterRound := assignment.Step.GetRound() > 1

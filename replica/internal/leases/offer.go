@@ -34,7 +34,7 @@ func newSessionOffer(worker *record.Worker, hello *api.Hello, now time.Time) *se
 // default timeout, and for a worker with handlers, which never holds working copies. So most
 // workers need no log entry for it.
 func drainTimeoutOf(hello *api.Hello) int64 {
-	if hello.DrainTimeout == record.DefaultDrainTimeout || kinds.Hosted(hello.Has) {
+	if hello.DrainTimeout == record.DefaultDrainTimeout || kinds.HasHandlers(hello.Has) {
 		return 0
 	}
 	return max(hello.DrainTimeout, 0)

@@ -107,7 +107,7 @@ func (m *Members) freeFiles(ctx context.Context) {
 	}
 	var hasRemovableFiles bool
 	now := m.store.Clock.LogTime()
-	m.store.FSM.View(func(state *scheduler.State) { hasRemovableFiles = state.FilesCanGiveWay(now) })
+	m.store.FSM.View(func(state *scheduler.State) { hasRemovableFiles = state.CanFreeFiles(now) })
 	if !hasRemovableFiles {
 		return
 	}

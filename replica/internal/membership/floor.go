@@ -125,7 +125,7 @@ func (m *Members) awaitFloor(ctx context.Context) error {
 				return err
 			}
 			lastAsked = time.Now()
-			waiting.Say(m.explainLowLevel())
+			waiting.LogIfDue(m.explainLowLevel())
 		}
 		if !background.Sleep(ctx, pollStateEvery) || m.life.Ctx.Err() != nil {
 			return fmt.Errorf("%w: %w", errs.ErrJoin, m.explainLowLevel())

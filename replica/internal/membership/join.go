@@ -57,7 +57,7 @@ func (m *Members) joinOrFound(ctx context.Context) error {
 		if done || errors.Is(err, errs.ErrJoin) {
 			return err
 		}
-		waiting.Say(err)
+		waiting.LogIfDue(err)
 		if !m.pauseToJoin(ctx, begun) {
 			if err == nil {
 				err = ctx.Err()
@@ -179,7 +179,7 @@ func (m *Members) awaitCluster(ctx context.Context) error {
 	for m.store.Cluster() == "" {
 		if waiting.Due() {
 			_, err := m.CheckContact(ctx)
-			waiting.Say(err)
+			waiting.LogIfDue(err)
 		}
 		select {
 		case <-ctx.Done():

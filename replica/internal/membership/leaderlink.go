@@ -70,7 +70,7 @@ func (m *Members) watchLeader(ctx context.Context) {
 		}
 		m.leaderLink.recordTry(leader.ID, err == nil)
 		if leader.ID != "" && m.leaderLink.isCutOff(leader.ID) { // keepContact explains an unknown leader
-			failing.Say(err)
+			failing.LogIfDue(err)
 		}
 	}
 }

@@ -273,7 +273,7 @@ func (m *Members) promoteMember(ctx context.Context, member logtypes.Server, goa
 	info := m.MemberInfo(ctx, member)
 	_, address, instance := consensus.SplitAddress(member.Address)
 	if info == nil {
-		noAnswerReminder.Say(fmt.Errorf("no answer from node %s at %s", member.ID, address))
+		noAnswerReminder.LogIfDue(fmt.Errorf("no answer from node %s at %s", member.ID, address))
 		return
 	}
 	if info.Instance != instance || info.Applied < goalIndex {

@@ -94,14 +94,14 @@ func (m *Members) keepContact(ctx context.Context) {
 		}
 		disk := m.folder.ReadDisk(m.store.FSM, m.log)
 		if isNearlyFull := disk.Free < 2*disk.Needed; isNearlyFull {
-			diskReminder.Say(fmt.Errorf("%s to take new work", disk))
+			diskReminder.LogIfDue(fmt.Errorf("%s to take new work", disk))
 		} else {
-			diskReminder.Over()
+			diskReminder.Reset()
 		}
 		inContact, err := m.CheckContact(ctx)
 		switch {
 		case inContact:
-			contactReminder.Over()
+			contactReminder.Reset()
 			refusals = 0
 		case isPermanent(err) && ctx.Err() == nil:
 			// When a node returns with a new folder, the leader removes it and then adds it
@@ -114,7 +114,7 @@ func (m *Members) keepContact(ctx context.Context) {
 			m.stopRefused(err)
 			return
 		default:
-			contactReminder.Say(err)
+			contactReminder.LogIfDue(err)
 		}
 	}
 }

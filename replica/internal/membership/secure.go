@@ -39,7 +39,7 @@ func (m *Members) awaitSecured(ctx context.Context) error {
 			err = errors.New("the leader waits for another node")
 		}
 		if err != nil {
-			waiting.Say(err)
+			waiting.LogIfDue(err)
 		}
 		if !background.Sleep(ctx, securedEvery) || m.life.Ctx.Err() != nil {
 			return fmt.Errorf("%w: the farm was not secured: %w", errs.ErrJoin, errors.Join(err, ctx.Err()))

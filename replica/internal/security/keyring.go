@@ -280,7 +280,7 @@ func (g *Guard) FollowTrust(ctx context.Context) {
 			g.keys.Learn(g.store.Trust())
 			checkedIndex = applied
 			if err := g.keys.Settle(); err != nil {
-				failing.Say(err)
+				failing.LogIfDue(err)
 				checkedIndex = 0
 			}
 		}

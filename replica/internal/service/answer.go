@@ -46,7 +46,7 @@ func (s *Service) answerTask(call *route.Call, task *api.Task) {
 // answerView answers a call with the reply that a view builds from the state of this node. It adds
 // what the state alone does not know: texts that depend on the present time, and a task's progress.
 func (s *Service) answerView(call *route.Call, view apiconv.View) {
-	reply := apiconv.Failure(api.Code_UNAVAILABLE, "the node is stopping")
+	reply := apiconv.ErrorReply(api.Code_UNAVAILABLE, "the node is stopping")
 	now := s.indexTime()
 	s.store.FSM.View(func(state *scheduler.State) {
 		reply = view(state)

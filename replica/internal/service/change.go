@@ -105,7 +105,7 @@ func (c *change) conflictingTask(state *scheduler.State) string {
 	}
 	task := state.TaskWithPrefix(c.req.Namespace, c.req.Request)
 	// If the ledgers govern the task, only their receipts tell whether its set still counts.
-	if task == nil || strings.HasPrefix(task.ID, c.req.Id) || state.Ledgers().Governs(task) {
+	if task == nil || strings.HasPrefix(task.ID, c.req.Id) || state.Ledgers().IsDecidedByReceipts(task) {
 		return ""
 	}
 	return warning.ExistingID("task", task.ID, task.State.String())
@@ -206,7 +206,9 @@ func (c *change) handlePlanError(id string, err error) {
 
 // wasUndone reports whether a removal or restore has taken away the effect of a set's task.
 func (c *change) wasUndone(task *record.Task) (isGone bool) {
-	c.service.store.FSM.View(func(state *scheduler.State) { isGone = task.State == record.Succeeded && state.Ledgers().Governs(task) })
+	c.service.store.FSM.View(func(state *scheduler.State) {
+		isGone = task.State == record.Succeeded && state.Ledgers().IsDecidedByReceipts(task)
+	})
 	return isGone
 }
 

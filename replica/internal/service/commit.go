@@ -32,7 +32,7 @@ func (s *Service) commitSets(call *route.Call, req *api.Commit) {
 	s.store.FSM.View(func(state *scheduler.State) {
 		task := state.Task(req.GetId())
 		// Reserves is true for a reservation with this ID whose commit has not arrived.
-		isRepeated = task != nil && task.Kind == record.Commit && task.By == call.By && !task.Reserves()
+		isRepeated = task != nil && task.Kind == record.Commit && task.By == call.By && !task.IsOpenReservation()
 	})
 	switch {
 	case isRepeated:
@@ -43,7 +43,7 @@ func (s *Service) commitSets(call *route.Call, req *api.Commit) {
 		s.router.Retry(call, err)
 	default:
 		s.submitAndWait(call, cmd, func(task *record.Task) {
-			if task.Reserves() { // the task has ended as a mere reservation
+			if task.IsOpenReservation() { // the task has ended as a mere reservation
 				call.Fail(api.Code_CONFLICT, "the reservation ended before the commit arrived")
 				return
 			}

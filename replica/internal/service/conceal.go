@@ -73,7 +73,7 @@ func (s *Service) filterStatus(call *route.Call, status *api.Status) error {
 	status.Workers = slices.DeleteFunc(status.Workers, func(w *api.WorkerInfo) bool {
 		w.SetAside = slices.DeleteFunc(w.SetAside, func(a *api.SetAside) bool { return !token.SeesJob(a.By) })
 		// A worker without handlers can run the cells of any token, so it stays, without its owner.
-		if !kinds.Hosted(w.Has) && len(w.Has) > 0 {
+		if !kinds.HasHandlers(w.Has) && len(w.Has) > 0 {
 			w.By = ""
 			return false
 		}
@@ -101,7 +101,7 @@ func (s *Service) listVisibleTasks(call *route.Call) {
 	search := &api.Call{Op: &api.Call_SearchTasks{SearchTasks: &api.SearchTasks{List: call.GetListTasks()}}}
 	reply := s.index.Answer(s.life.Ctx, search, call.Limited, s.indexTime())
 	if reply.GetTasks().GetIndexing() {
-		reply = apiconv.Failure(api.Code_UNAVAILABLE, "the node is still reading its finished tasks")
+		reply = apiconv.ErrorReply(api.Code_UNAVAILABLE, "the node is still reading its finished tasks")
 	}
 	reply.Seq = call.Seq
 	s.answer(call, reply)

@@ -36,7 +36,7 @@ func (s *Service) listJobs(call *route.Call, req *api.ListJobs) {
 			return
 		}
 	}
-	collector := apiconv.NewJobs(req.State, limit+1) // one more shows whether a next page exists
+	collector := apiconv.NewJobCollector(req.State, limit+1) // one more shows whether a next page exists
 	add := func(jobs []*record.Job) {
 		collector.Add(slices.DeleteFunc(slices.Clone(jobs), func(job *record.Job) bool {
 			onEarlierPage := job.Created > cursor.Created || (job.Created == cursor.Created && job.ID <= cursor.Id)
@@ -74,7 +74,7 @@ func (s *Service) inspectJob(call *route.Call, id string) {
 	s.store.FSM.View(func(state *scheduler.State) {
 		if job := state.Job(id); job != nil {
 			view = apiconv.InspectedJob(job)
-			view.Unseen = apiconv.Unseen(state, view)
+			view.Unseen = apiconv.ExplainUnseenFolder(state, view)
 			apiconv.ForeseeDisturbance(state, job, view)
 			view.Workers = apiconv.JobWorkers(state, job)
 			view.Stages = apiconv.Stages(state, job, call.Limited)

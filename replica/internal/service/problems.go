@@ -53,7 +53,7 @@ func (s *Service) addProblems(status *api.Status, by string, limited *record.Tok
 			facts.RoundWaits[loop.Id] = state.WaitReasons().OfRound(loop.Id, limited, logTime)
 		}
 		if problem.LacksSpace(status, facts.Limits) {
-			facts.LargestLoops = apiconv.LargestLoops(state, limited, problem.NamedLoops)
+			facts.LargestLoops = apiconv.LargestLoops(state, limited, problem.MaxListedLoops)
 		}
 		facts.Callers = expiringCallTokens(state, limited)
 		for _, schedule := range facts.Schedules {

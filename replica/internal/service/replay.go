@@ -24,7 +24,7 @@ func (s *Service) refuseConflict(call *route.Call, result record.Result) {
 		// for a step or loop that does not fit its receipts. Any other conflict of named work means
 		// that the script has been edited.
 		if id, namespaces := namedWork(call.Call); anew == nil && id != "" {
-			anew = state.Ledgers().AnewAfterEdit(id, namespaces)
+			anew = state.Ledgers().RestartAdvice(id, namespaces)
 		}
 		if anew != nil {
 			refusal.Replay = &api.Replay{Cause: result.Detail, Stop: anew.Stop, Remove: anew.Remove, KeepsId: anew.KeepsID, NeedsNewIds: anew.NeedsNewIDs,

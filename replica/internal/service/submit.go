@@ -176,7 +176,7 @@ func forgetWork(call *route.Call) {
 // waitForKeyOwner answers a submission with the result of the task that holds its unique key.
 func (s *Service) waitForKeyOwner(call *route.Call, cmd *record.Submit, owner string) {
 	var conflict string
-	s.store.FSM.View(func(state *scheduler.State) { conflict = apiconv.OtherKeyHolder(state.Task(owner), cmd) })
+	s.store.FSM.View(func(state *scheduler.State) { conflict = apiconv.KeyHolderConflict(state.Task(owner), cmd) })
 	if conflict != "" {
 		call.Fail(api.Code_CONFLICT, "%s", conflict)
 		return
@@ -189,7 +189,7 @@ func (s *Service) waitForKeyOwner(call *route.Call, cmd *record.Submit, owner st
 func (s *Service) conflictingWork(cmd *record.Submit) (message string) {
 	s.store.FSM.View(func(state *scheduler.State) {
 		if task := state.Task(cmd.ID); task != nil {
-			message = apiconv.OtherTask(task, cmd)
+			message = apiconv.TaskConflict(task, cmd)
 		}
 	})
 	return message

@@ -31,7 +31,7 @@ func (s *Service) changeTrust(call *route.Call, change func(*route.Call) error) 
 // enableTokens begins to secure an open farm: the nodes change to TLS, and the farm gets an
 // authority and a token for its administrator. It ends at record.StageTokens.
 func (s *Service) enableTokens(call *route.Call) error {
-	admin, err := apiconv.Fingerprint(call.GetSecure().GetKey())
+	admin, err := apiconv.KeyFingerprint(call.GetSecure().GetKey())
 	if err != nil {
 		return errs.Final(api.Code_INVALID, "%v", err)
 	}

@@ -21,7 +21,7 @@ func listChanges(ns string) apiconv.View {
 			list.Versions = append(list.Versions, &api.VersionChanges{Version: v.Number, Task: v.Task, Partial: v.Partial, Items: itemChanges(v.Items)})
 		}
 		if len(list.Versions) == 0 {
-			return apiconv.Failure(api.Code_NOT_FOUND, "there is no namespace %s", ns)
+			return apiconv.ErrorReply(api.Code_NOT_FOUND, "there is no namespace %s", ns)
 		}
 		return &api.Reply{Result: &api.Reply_Changes{Changes: list}}
 	}

@@ -12,7 +12,7 @@ func (s *Service) workerView(id string) apiconv.View {
 	return func(state *scheduler.State) *api.Reply {
 		w := state.Worker(id)
 		if w == nil {
-			return apiconv.Failure(api.Code_NOT_FOUND, "there is no worker %s", id)
+			return apiconv.ErrorReply(api.Code_NOT_FOUND, "there is no worker %s", id)
 		}
 		return &api.Reply{Result: &api.Reply_Worker{Worker: dispatch.WorkerView(state, w, s.dispatch.Attached()[id])}}
 	}

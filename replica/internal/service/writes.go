@@ -158,7 +158,7 @@ func (s *Service) replaceLoop(call *route.Call, refusal record.Result) {
 
 // stillCancels reports whether a command has tasks left to cancel, which later log entries do.
 func (s *Service) stillCancels(cmd record.Command) (more bool) {
-	s.store.FSM.View(func(state *scheduler.State) { more = state.StillCancels(cmd) })
+	s.store.FSM.View(func(state *scheduler.State) { more = state.HasPendingCancellations(cmd) })
 	return more
 }
 

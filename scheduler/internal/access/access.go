@@ -92,7 +92,7 @@ func (c *Control) KindAllowed(options *record.TaskOptions, level uint64) record.
 	case !canBeStated:
 		// The text omits the kind, so that builds which do not know it give the same result.
 		return record.Refuse(record.Invalid, "feature level %d has no such kind of work", level)
-	case kinds.Hosted(options.Needs): // a worker with that handler would get the task
+	case kinds.HasHandlers(options.Needs): // a worker with that handler would get the task
 		return record.Refuse(record.Invalid, "a task of the kind %s cannot need a handler", kind.Name)
 	case kind.Secured && c.trust.Stage < record.StageSecured:
 		return record.Refuse(record.Denied, `a farm that accepts clients without a token never runs %s, because anybody could use its machines: `+
@@ -128,10 +128,10 @@ func (c *Control) MarkCaller(task *record.Task) {
 }
 
 // TimerList describes timers for a message to the client of a task. The text counts all timers. It
-// names the first kinds.NamedTimers, except for those that the token of the task cannot access.
+// names the first kinds.MaxListedTimers, except for those that the token of the task cannot access.
 func (c *Control) TimerList(task *record.Task, timers []*record.Task, at record.Moment) string {
 	var titles []string
-	for _, timer := range timers[:min(len(timers), kinds.NamedTimers)] {
+	for _, timer := range timers[:min(len(timers), kinds.MaxListedTimers)] {
 		if c.Reaches(task, timer, at) {
 			titles = append(titles, kinds.TimerTitle(timer.ID, timer.Method()))
 		}

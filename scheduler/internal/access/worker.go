@@ -33,7 +33,7 @@ const MaxLimitedWorkerTokens = 32
 // the token applies, and does not take the name of somebody else's worker. existing is the worker
 // that has this name, or nil.
 func (c *Control) CoversWorker(token *record.Token, cmd *record.WorkerUp, existing *record.Worker, level uint64) record.Result {
-	isHosted := kinds.Hosted(cmd.Has)
+	isHosted := kinds.HasHandlers(cmd.Has)
 	claimsNode := cmd.Node != ""
 	switch {
 	case claimsNode || (!isHosted && level < since.WorkerMachines):
@@ -77,7 +77,7 @@ func (c *Control) coversMachine(token *record.Token, cmd *record.WorkerUp, exist
 // also records the token of the current command in Worker.By.
 func (c *Control) BindToToken(worker *record.Worker, level uint64) {
 	worker.By = ""
-	if level >= since.WorkerMachines && !kinds.Hosted(worker.Has) {
+	if level >= since.WorkerMachines && !kinds.HasHandlers(worker.Has) {
 		worker.By = c.Actor
 	}
 	c.Tokens.setCapabilities(worker)
@@ -124,7 +124,7 @@ func (l *TokenList) NeedsOf(task *record.Task) (needs []string) {
 	if slices.Contains(task.Barred(), record.EarlyWorkers) {
 		needs = kinds.WithLevel(needs, since.LargeVariables)
 	}
-	if len(l.limited) == 0 || kinds.Hosted(needs) {
+	if len(l.limited) == 0 || kinds.HasHandlers(needs) {
 		return needs // no worker machine is limited, or none can get the task
 	}
 	var barred tokenSet

@@ -132,11 +132,11 @@ func (d *Dependencies) WaitAgain(reply *record.Task) {
 func (d *Dependencies) CanWaitAgain(task *record.Task) record.Result {
 	timing := task.Timing()
 	if timing.Evaluate() == record.ConditionFailed {
-		return record.Refuse(record.Conflict, "%s%s", timing.FailureReason(), timing.SeeFailedDependency())
+		return record.Refuse(record.Conflict, "%s%s", timing.FailureReason(), timing.RetryAdvice())
 	}
 	for i, state := range []byte(timing.EndStates) {
 		if id := timing.After[i]; state == record.StillLive && len(d.waiting[id]) >= record.MaxDependents {
-			return record.Crowded("%d tasks wait for task %s, which is the limit", record.MaxDependents, id)
+			return record.RefuseTemporarily("%d tasks wait for task %s, which is the limit", record.MaxDependents, id)
 		}
 	}
 	return record.Result{Code: record.OK}
@@ -166,9 +166,9 @@ func (d *Dependencies) Await(task *record.Task, event string) {
 	d.Add(task, 1)
 }
 
-// Announce queues the event of a job, if tasks wait for it. These tasks will then examine their
+// QueueJobEvent queues the event of a job, if tasks wait for it. These tasks will then examine their
 // earlier jobs again. order is the Order of the newest task.
-func (d *Dependencies) Announce(job *record.Job, order uint64, events *EventQueue) {
+func (d *Dependencies) QueueJobEvent(job *record.Job, order uint64, events *EventQueue) {
 	if name := jobEndPrefix + job.ID; len(d.waiting[name]) > 0 {
 		events.Push(PendingEvent{Name: name, UpTo: order, State: record.HasSucceeded})
 	}

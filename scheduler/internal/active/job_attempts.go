@@ -97,7 +97,7 @@ func (js *Jobs) TallyReport(task *record.Task, report *record.Complete, level ui
 		if !job.OnlySkips(task, report) {
 			tally.Failures++
 		}
-		if runsAgain := !task.EndsWith(report.Status); runsAgain {
+		if runsAgain := !task.FailsForGoodOn(report.Status); runsAgain {
 			return // the results of this attempt are dropped
 		}
 	default:

@@ -110,8 +110,8 @@ func (js *Jobs) AwaitsSweep(task *record.Task) bool {
 	return job != nil && job.Stop.SweepFrom != 0 && job.CutsOff(task)
 }
 
-// StillStopping refuses a retry in a job that has reached its limit, but has not ended.
-func StillStopping(job *record.Job) record.Result {
+// RefuseRetryWhileStopping refuses a retry in a job that has reached its limit, but has not ended.
+func RefuseRetryWhileStopping(job *record.Job) record.Result {
 	return record.Refuse(record.Conflict, "job %s has reached its limit of failed inputs: wait for its end, and retry it then", job.ID)
 }
 

@@ -158,7 +158,7 @@ func (js *Jobs) RoundAllowed(cmd *record.Replace, job *record.Job, task *record.
 		return record.Refuse(record.Conflict, "the fold of job %s has not begun", job.ID)
 	// Resuming is set while a retry brings back the tasks of a cancelled job.
 	case job.Stop.Reached && !job.Resuming && isOpen(job):
-		return StillStopping(job)
+		return RefuseRetryWhileStopping(job)
 	// The command continues the present retry, which can replace the tasks up to the Order
 	// RetryUpTo.
 	case cmd.Round == job.Round && cmd.Round > 0 && task.Order <= job.RetryUpTo:
@@ -177,7 +177,7 @@ func (js *Jobs) NextRoundAllowed(job *record.Job) record.Result {
 	case job.Cancelled && isOpen(job):
 		return record.Refuse(record.Conflict, "job %s is being cancelled", job.ID)
 	case !isOpen(job) && len(js.open) >= record.MaxJobs: // the retry would open it again
-		return record.Crowded("%d jobs are open, which is the limit", len(js.open))
+		return record.RefuseTemporarily("%d jobs are open, which is the limit", len(js.open))
 	}
 	return record.Result{Code: record.OK}
 }
@@ -214,10 +214,10 @@ func (ts Tasks) UnfinishedTask(entry record.Unfinished) *record.Task {
 	return nil
 }
 
-// Resized returns the requirements of the tasks that replace a task, or nil if they keep its
+// ResizedRequirements returns the requirements of the tasks that replace a task, or nil if they keep its
 // requirements. The retry of a job can ask for other CPUs and memory, so that inputs which ran out
 // of memory get more. A fold task asks for nothing.
-func (q Queues) Resized(cmd *record.Replace, task *record.Task, level uint64) (*record.Requirements, record.Result) {
+func (q Queues) ResizedRequirements(cmd *record.Replace, task *record.Task, level uint64) (*record.Requirements, record.Result) {
 	if !cmd.Resizes() || len(cmd.Items) == 0 || task.FoldOf != "" {
 		return nil, record.Result{Code: record.OK}
 	}

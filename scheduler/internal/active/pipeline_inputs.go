@@ -131,7 +131,7 @@ func (p *Pipelines) checkPositions(job *record.Job, task *record.Task, found *re
 			index := product.Position - inputs.First
 			if index == 0 {
 				found.Facts.Batches[i] = product.Batch
-				found.EnterWith(&product, earlier, job) // the task keeps this input's place in the queue
+				found.InheritOrder(&product, earlier, job) // the task keeps this input's place in the queue
 			}
 			switch {
 			case !product.Task.State.Final():
@@ -329,7 +329,7 @@ func (p *Pipelines) batchAt(job *record.Job, position uint64, hint record.Span) 
 // retry.
 func (p *Pipelines) productAt(job *record.Job, batch *record.StoredOutcome, batchSpan record.Span, position uint64) record.Product {
 	product := record.Product{Position: position, Task: batch.Task, Index: int(position - batchSpan.First), Batch: batchSpan, Stored: batch}
-	lacksResult, skipReason := batch.Lack(product.Index)
+	lacksResult, skipReason := batch.LacksResult(product.Index)
 	if !lacksResult {
 		return product
 	}
@@ -337,7 +337,7 @@ func (p *Pipelines) productAt(job *record.Job, batch *record.StoredOutcome, batc
 		product.Task = retry
 		product.Index = 0 // a retry has only this input
 		product.Stored = &record.StoredOutcome{Task: retry}
-		lacksResult, skipReason = product.Stored.Lack(product.Index)
+		lacksResult, skipReason = product.Stored.LacksResult(product.Index)
 		if !lacksResult {
 			return product
 		}

@@ -79,14 +79,14 @@ func (q Queues) TaskAllowed(options *record.TaskOptions, level uint64) record.Re
 	queue := q.placement.Queue(name) // nil if it is new
 	if hasNewKey := options.Key != "" && !queue.HasKey(options.Key); hasNewKey {
 		if q.placement.Keys() >= MaxKeys(level) {
-			return record.Crowded("%d keys are in use, which is the limit", q.placement.Keys())
+			return record.RefuseTemporarily("%d keys are in use, which is the limit", q.placement.Keys())
 		}
 		if queue != nil && queue.Keys() >= record.MaxKeys {
-			return record.Crowded("%d keys are in use in queue %s, which is the limit", queue.Keys(), name)
+			return record.RefuseTemporarily("%d keys are in use in queue %s, which is the limit", queue.Keys(), name)
 		}
 	}
 	if q.placement.NeedsSets() >= MaxNeedsSets && !q.placement.HasNeeds(options.Needs) {
-		return record.Crowded("waiting and running tasks have %d different sets of needs, which is the limit", q.placement.NeedsSets())
+		return record.RefuseTemporarily("waiting and running tasks have %d different sets of needs, which is the limit", q.placement.NeedsSets())
 	}
 	return record.Result{Code: record.OK}
 }
@@ -167,10 +167,10 @@ func (q Queues) AddRequirements(added *NewRequirements, options *record.TaskOpti
 	}
 	const ofAllTasks, ofKeyedTasks = false, true
 	if addExceeds(&added.all, ofAllTasks, MaxRequirements) {
-		return record.Crowded("waiting and running tasks have %d different combinations of CPUs, memory, resources and duration, which is the limit: round the amounts up to fewer sizes", MaxRequirements)
+		return record.RefuseTemporarily("waiting and running tasks have %d different combinations of CPUs, memory, resources and duration, which is the limit: round the amounts up to fewer sizes", MaxRequirements)
 	}
 	if options.Key != "" && addExceeds(&added.keyed, ofKeyedTasks, MaxKeyedRequirements) {
-		return record.Crowded("waiting and running tasks with keys have %d different combinations of CPUs, memory, resources and duration, which is the limit: round the amounts up to fewer sizes", MaxKeyedRequirements)
+		return record.RefuseTemporarily("waiting and running tasks with keys have %d different combinations of CPUs, memory, resources and duration, which is the limit: round the amounts up to fewer sizes", MaxKeyedRequirements)
 	}
 	return record.Result{Code: record.OK}
 }

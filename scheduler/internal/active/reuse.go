@@ -144,8 +144,8 @@ func (ts Tasks) IsOutdatedRepeat(task *record.Task) bool {
 	return !slices.ContainsFunc(idsOfFirst, func(id string) bool { return ts.Find(id).Job == task.Job })
 }
 
-// PassResult prepares a live task to succeed with the outcome of an earlier one.
-func (js *Jobs) PassResult(earlier, task *record.Task, level uint64) {
+// ReuseResult prepares a live task to succeed with the outcome of an earlier one.
+func (js *Jobs) ReuseResult(earlier, task *record.Task, level uint64) {
 	fingerprint := *earlier.Options.Fingerprint
 	if hasRunItself := fingerprint.From == ""; hasRunItself {
 		fingerprint.From = earlier.ID

@@ -41,7 +41,7 @@ func (ts Tasks) Find(id string) *record.Task {
 	if b == nil {
 		return nil
 	}
-	return record.MustTask(b).In(ts.rec) // In lets the task read its further records
+	return record.MustDecodeTask(b).In(ts.rec) // In lets the task read its further records
 }
 
 // Len returns the number of live tasks.
@@ -58,12 +58,12 @@ func (ts Tasks) AttemptOn(worker *record.Worker, attempt record.AttemptRef) *rec
 	return nil
 }
 
-// Continues reports whether a submission renews or completes a reservation of the token by. A
+// ContinuesReservation reports whether a submission renews or completes a reservation of the token by. A
 // client that runs a transaction itself first submits a reservation: a live task without a body
 // that holds the namespaces. It then sends its changes under the same ID.
-func (ts Tasks) Continues(cmd *record.Submit, by string, level uint64) bool {
+func (ts Tasks) ContinuesReservation(cmd *record.Submit, by string, level uint64) bool {
 	task := ts.byID[cmd.ID]
-	isOwnReservation := level >= since.Reservations && task != nil && task.Reserves() && task.By == by
+	isOwnReservation := level >= since.Reservations && task != nil && task.IsOpenReservation() && task.By == by
 	return isOwnReservation && len(cmd.Body) <= record.MaxBodyBytes
 }
 

@@ -55,14 +55,14 @@ func (s *Store) Usages(level uint64) (uploads, files record.LimitUsage) {
 		record.Usage("file_bytes", s.Files.WantedBytes(), record.MaxFileBytes)
 }
 
-// CanHold checks the programs and files that a command will hold. The options can be nil.
+// HoldAllowed checks the programs and files that a command will hold. The options can be nil.
 //
 // It is a safety net, because a reference to a missing chunk is a panic, which stops every node.
 // The rule of a command can check other values than it stores. For example, a schedule brings a
 // program to a namespace that has a deployment. Its tasks will run the deployed code, so they are
 // checked without the program, yet the schedule holds that program. So the spec of each command
-// names the values that it holds, and State.Step passes them to CanHold.
-func (s *Store) CanHold(options *record.TaskOptions, level uint64) record.Result {
+// names the values that it holds, and State.Step passes them to HoldAllowed.
+func (s *Store) HoldAllowed(options *record.TaskOptions, level uint64) record.Result {
 	if options.AttachedOrNil() == nil {
 		return record.Result{Code: record.OK}
 	}
@@ -148,7 +148,7 @@ func (s *Store) Release(attached *record.Attachments, now int64) {
 // ReleaseTask releases the attachments of a task, and reports whether it held any. The caller must
 // store or remove its record.
 func (s *Store) ReleaseTask(task *record.Task, now int64) bool {
-	if !task.Holds() {
+	if !task.HoldsAttachments() {
 		return false
 	}
 	s.Release(task.Options.Attached, now)

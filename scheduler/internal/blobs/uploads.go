@@ -214,11 +214,11 @@ func (c *ChunkStore) uploadFits(upload *record.Upload, limits uploadLimits) reco
 // files.
 const MaxUploadBytesWhenFull = 64 << 20
 
-// UploadsWhenFull reports whether a farm with full disks accepts a chunk of an uploader. It accepts
+// AcceptsUploadWhenFull reports whether a farm with full disks accepts a chunk of an uploader. It accepts
 // only chunks of workers, so that running attempts can finish. From MaxUploadBytesWhenFull on, it
 // also refuses a worker with a task that can keep output files, because the chunk may belong to
 // such a file.
-func (s *Store) UploadsWhenFull(owner string, workerList *workers.List, level uint64) bool {
+func (s *Store) AcceptsUploadWhenFull(owner string, workerList *workers.List, level uint64) bool {
 	if level < since.StatedKinds {
 		return owner != ""
 	}

@@ -278,9 +278,9 @@ func (l *Ledger) Bytes() uint64 {
 	return l.lasting.bytes + l.passing.bytes
 }
 
-// NoteLack sets Ledger.Lacks: the single task of an author was skipped although its effect in this
+// RecordMissingEffect sets Ledger.Lacks: the single task of an author was skipped although its effect in this
 // namespace is gone.
-func (l *Ledger) NoteLack(author string) {
+func (l *Ledger) RecordMissingEffect(author string) {
 	l.Lacks = author
 	l.markDirty()
 }

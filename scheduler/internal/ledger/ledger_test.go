@@ -97,7 +97,7 @@ func TestImportEntersOnlyTheReachOfPermittedHomes(t *testing.T) {
 	original := NewStore(mapRecords{}).Create("tally", nil, 0)
 	add(original, own, Outside, Work{})
 	add(original, foreign, Outside, Work{})
-	original.NoteLack(foreign)
+	original.RecordMissingEffect(foreign)
 	c, err := DecodeCopy(original.Export(1, func(*Receipt) {}))
 	if err != nil {
 		t.Fatal(err)

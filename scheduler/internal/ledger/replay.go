@@ -4,7 +4,7 @@ import "slices"
 
 // In a replay, a script starts again and asks for commands that have receipts. The scheduler calls
 // Check to learn whether it may skip such a command, and Skip when it does. Accept overrides the
-// findings of Check if the user resumes nevertheless. CheckGain, Successors and Reopen serve a
+// findings of Check if the user resumes nevertheless. CheckFurtherRounds, Successors and Reopen serve a
 // script that asks a loop for more rounds than before.
 //
 // All checks compare positions of entries. Each name (a variable or a declaration) has:
@@ -218,8 +218,8 @@ func (l *Ledger) Accept(receipt *Receipt) {
 	l.markDirty()
 }
 
-// CheckGain returns nil if further rounds of a loop would find the names as the loop has left them.
-func (l *Ledger) CheckGain(loop *Receipt) *Finding {
+// CheckFurtherRounds returns nil if further rounds of a loop would find the names as the loop has left them.
+func (l *Ledger) CheckFurtherRounds(loop *Receipt) *Finding {
 	for i := range l.names {
 		name := &l.names[i]
 		// The loop does not depend on a name that was defined later, unless it has used an earlier

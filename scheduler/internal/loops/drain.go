@@ -168,10 +168,10 @@ func (h *WorkingCopyHomes) UnstoredOn(worker *record.Worker, level uint64) (coun
 	return count
 }
 
-// FollowReturn gives up the store intervals whose tasks a draining worker returns. The time of that
+// OnTasksReturned gives up the store intervals whose tasks a draining worker returns. The time of that
 // worker is over, so it would only return the tasks again. A worker that lacks a namespace reports
 // its own cause instead.
-func (h *WorkingCopyHomes) FollowReturn(cmd *record.Return, at record.Moment) {
+func (h *WorkingCopyHomes) OnTasksReturned(cmd *record.Return, at record.Moment) {
 	worker := h.workers.Draining(cmd.Worker, cmd.Incarnation)
 	if at.Level < since.PlannedEnds || worker == nil || cmd.LacksNamespace {
 		return
@@ -183,9 +183,9 @@ func (h *WorkingCopyHomes) FollowReturn(cmd *record.Return, at record.Moment) {
 	}
 }
 
-// FollowLoss gives up the store intervals with a working copy on a worker that has announced its
+// OnWorkerLost gives up the store intervals with a working copy on a worker that has announced its
 // end, and is gone.
-func (h *WorkingCopyHomes) FollowLoss(cmd *record.WorkerLost, at record.Moment) {
+func (h *WorkingCopyHomes) OnWorkerLost(cmd *record.WorkerLost, at record.Moment) {
 	worker := h.workers.Draining(cmd.Worker, cmd.Incarnation)
 	if at.Level < since.PlannedEnds || worker == nil || worker.Order.Drained {
 		return
@@ -217,9 +217,9 @@ func (h *WorkingCopyHomes) loseToStoppedWorker(step *Step, worker *record.Worker
 // a further worker joins, and the draining worker with it. So the loop gives such a store interval
 // up.
 
-// FollowObstacles is called after each accepted command. It reacts to whatever could keep a loop
+// HandleStoreObstacles is called after each accepted command. It reacts to whatever could keep a loop
 // from storing: a changed queue, full disks, slow rounds on the fast path, and stranded rounds.
-func (h *WorkingCopyHomes) FollowObstacles(command record.Command, at record.Moment) {
+func (h *WorkingCopyHomes) HandleStoreObstacles(command record.Command, at record.Moment) {
 	switch cmd := command.(type) {
 	case *record.SetQueue, *record.SetFull:
 		h.workers.MarkHomesChanged() // TakeBound then checks which tasks must pass the obstacle

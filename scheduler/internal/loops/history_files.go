@@ -17,7 +17,7 @@ import (
 // Beyond the limits, the oldest bundles go. A file is therefore the newest of its name or missing,
 // but never outdated.
 //
-// When the disks are full, GiveWay removes the bundles that a client has received. Only a client
+// When the disks are full, EvictBundle removes the bundles that a client has received. Only a client
 // whose token may change the loop counts as having received its files.
 
 // Limits of the files of one loop. The files of its newest stored round stay in any case.
@@ -113,7 +113,7 @@ func (h *History) dropPendingBundles() {
 	}
 }
 
-// ReceiveFiles records that a client has written the bundles of a loop up to some number. GiveWay
+// ReceiveFiles records that a client has written the bundles of a loop up to some number. EvictBundle
 // may then remove them.
 func (s *Store) ReceiveFiles(cmd *record.ReceiveFiles, level uint64) record.Result {
 	if level < since.YieldingFiles {
@@ -151,8 +151,8 @@ func (h *History) OldestReceived() *record.LoopHistoryBundle {
 	return bundle
 }
 
-// GiveWay removes the result of OldestReceived, because the disks are full.
-func (h *History) GiveWay(bundle *record.LoopHistoryBundle) {
+// EvictBundle removes the result of OldestReceived, because the disks are full.
+func (h *History) EvictBundle(bundle *record.LoopHistoryBundle) {
 	h.removeStored(bundle, bundle.Number)
 	h.gaveWay = bundle.Number + 1
 	h.gaveWayRound = bundle.Round

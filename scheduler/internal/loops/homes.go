@@ -15,7 +15,7 @@ import (
 // A working copy exists only on the home worker of its namespace, so each later task of the store
 // interval must run there. The placement cannot always arrange that, because it gives nothing to a
 // draining or silent worker, to a paused queue, or while the disks are full. A task that must start
-// in spite of these is bound. FollowCandidate lists the bound tasks, and State.assignBound serves
+// in spite of these is bound. TrackIfBound lists the bound tasks, and State.assignBound serves
 // them before the placement chooses. Those that run code still wait for the limits of their queues.
 
 // WorkingCopyHomes knows which workers have the working copies of the loops. It has no records.
@@ -95,8 +95,8 @@ func (h *WorkingCopyHomes) hasOrphanedWorkingCopy(step *Step) bool {
 	return h.workingCopiesOn(step, nil) > 0
 }
 
-// FollowCandidate lists a candidate if it is bound.
-func (h *WorkingCopyHomes) FollowCandidate(task *record.Task, level uint64) {
+// TrackIfBound lists a candidate if it is bound.
+func (h *WorkingCopyHomes) TrackIfBound(task *record.Task, level uint64) {
 	if h.isBound(task, level) {
 		h.bound = append(h.bound, task)
 	}
@@ -142,7 +142,7 @@ func (h *WorkingCopyHomes) isBound(task *record.Task, level uint64) bool {
 		return false
 	}
 	if worker.Silent() {
-		return WaitForStoreInterval(worker, h.steps.StepOf(task)) != nil
+		return AwaitedStoreInterval(worker, h.steps.StepOf(task)) != nil
 	}
 	return worker.Drain || h.PassesFullDisks(level) || h.PassesQueue(task, level)
 }
@@ -294,9 +294,9 @@ func (h *WorkingCopyHomes) NamesStoreIntervalOn(awaited record.AwaitedAttempt, w
 	return level >= since.AwaitedStoreIntervals && awaited.Number == 0 && step != nil && h.workingCopiesOn(step, worker) > 0
 }
 
-// WaitForStoreInterval returns the entry in Worker.Awaited for the store interval of a loop, or
+// AwaitedStoreInterval returns the entry in Worker.Awaited for the store interval of a loop, or
 // nil. step can be nil.
-func WaitForStoreInterval(worker *record.Worker, step *Step) *record.AwaitedAttempt {
+func AwaitedStoreInterval(worker *record.Worker, step *Step) *record.AwaitedAttempt {
 	if step == nil {
 		return nil
 	}

@@ -253,9 +253,9 @@ func (s *Store) CountInWorkingCopy(task *record.Task, report *record.Complete, l
 	return true
 }
 
-// FollowMessage asks for a store before the superstep of a new message, unless the message can run
+// OnNewMessage asks for a store before the superstep of a new message, unless the message can run
 // on a working copy.
-func (s *Step) FollowMessage(message *record.Task, level uint64) {
+func (s *Step) OnNewMessage(message *record.Task, level uint64) {
 	interval := &s.StoreInterval
 	// From this level on, a loop falls back to ordinary rounds, so the messages of such a round
 	// decide about the next interval too.

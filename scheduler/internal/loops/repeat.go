@@ -30,8 +30,8 @@ func (s *Step) HasLeftNothing(tasks active.Tasks) bool {
 	return true
 }
 
-// TakenByStep refuses a command because a task of another step has an ID that it needs.
-func TakenByStep(task *record.Task) record.Result {
+// RefuseTakenID refuses a command because a task of another step has an ID that it needs.
+func RefuseTakenID(task *record.Task) record.Result {
 	return record.Refuse(record.Conflict, "task %s belongs to another step: use another ID for this step", task.ID)
 }
 
@@ -83,7 +83,7 @@ func (s *Step) GroupAllowed(names []string, tasks active.Tasks) record.Result {
 			continue
 		}
 		if task := tasks.Find(s.PartID(noRound, i)); task.IsOfOtherStep(s.ID) { // it has taken the ID of a missing part
-			return TakenByStep(task)
+			return RefuseTakenID(task)
 		}
 	}
 	return record.Result{Code: record.OK}
@@ -163,7 +163,7 @@ func (s *Store) NeededByLoop(task *record.Task, level uint64) record.Result {
 func (s *Store) UncountFailure(task *record.Task, now int64) {
 	if task.StallsLoop() {
 		s.StepOf(task).Failed--
-		s.StepEvent(task, now)
+		s.MarkStepPending(task, now)
 	}
 }
 

@@ -118,15 +118,15 @@ func (s *Store) StoreLoops(cmd *record.StoreLoops, at record.Moment) record.Resu
 	return record.Result{Code: record.OK}
 }
 
-// requestStore lets a loop store after its present round: ThreatTo returns byRequest from now on,
+// requestStore lets a loop store after its present round: EarlyStoreCause returns byRequest from now on,
 // for record.StoreHold.
 func (s *Store) requestStore(step *Step, now int64) {
 	step.earlyStore.ordinaryUntil = now + record.StoreHold
 	s.Touch(step)
 }
 
-// ThreatTo returns the reason why a loop's next round or its store could be held up, or NoCause.
-func (h *WorkingCopyHomes) ThreatTo(step *Step, control *access.Control, at record.Moment) StoreCause {
+// EarlyStoreCause returns the reason why a loop's next round or its store could be held up, or NoCause.
+func (h *WorkingCopyHomes) EarlyStoreCause(step *Step, control *access.Control, at record.Moment) StoreCause {
 	if at.Level < since.RequestedStores {
 		return NoCause
 	}

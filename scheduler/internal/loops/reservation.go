@@ -236,9 +236,9 @@ func (r *SlotReservations) release(step *Step) {
 	r.steps.Touch(step)
 }
 
-// FollowCommand is called after each accepted command. It adapts the slot reservations to the new
+// AfterCommand is called after each accepted command. It adapts the slot reservations to the new
 // settings of a queue, and to a new feature level.
-func (r *SlotReservations) FollowCommand(cmd record.Command, at record.Moment) {
+func (r *SlotReservations) AfterCommand(cmd record.Command, at record.Moment) {
 	switch cmd.(type) {
 	case *record.SetQueue:
 		for _, step := range r.steps.loops {
@@ -273,9 +273,9 @@ func (r *SlotReservations) EachDeadline(next func(int64)) {
 	}
 }
 
-// Guide adds the slot reservations to the preference with which the placement chooses a worker for
+// AdjustPreference adds the slot reservations to the preference with which the placement chooses a worker for
 // a task. ns is its namespace, or nil.
-func (r *SlotReservations) Guide(task *record.Task, ns *record.Namespace, prefer *placement.Preference) {
+func (r *SlotReservations) AdjustPreference(task *record.Task, ns *record.Namespace, prefer *placement.Preference) {
 	if r.counters.Level < since.ReservedSlots || len(r.steps.loops) == 0 {
 		return
 	}
@@ -347,8 +347,8 @@ func (sr *slotReservation) exists() bool {
 	return sr.reviewedAt != 0 || len(sr.Allocations) > 0 || sr.mustLeave
 }
 
-// Wish returns the reason why a loop must store its working copies or begin none, or NoCause.
-func (sr *slotReservation) Wish(now int64) StoreCause {
+// EarlyStoreCause returns the reason why a loop must store its working copies or begin none, or NoCause.
+func (sr *slotReservation) EarlyStoreCause(now int64) StoreCause {
 	switch {
 	case sr.mustLeave:
 		return byTurn

@@ -36,9 +36,9 @@ func (r *SlotReservations) enableAnchors() {
 	}
 }
 
-// FollowAssignment anchors a working copy that begins on a worker which the last review has not
+// AfterAssignment anchors a working copy that begins on a worker which the last review has not
 // foreseen.
-func (r *SlotReservations) FollowAssignment(task *record.Task) {
+func (r *SlotReservations) AfterAssignment(task *record.Task) {
 	step := r.steps.StoreIntervalOf(task)
 	if step == nil || task.State != record.Running || !step.HoldsAnchors(r.counters.Level) {
 		return

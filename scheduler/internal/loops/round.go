@@ -11,7 +11,7 @@ import (
 )
 
 // This file moves the counters of a loop through one round, in the order in which State.advanceLoop
-// needs them: BeginRound, MayCreatePart, AdvanceSuperstep, and then EndOrdinaryRound or
+// needs them: BeginRound, RecordPartCheck, AdvanceSuperstep, and then EndOrdinaryRound or
 // EndUncommittedRound. Round is the newest round that has begun, and Done the newest that the
 // members show. For example, a loop in its ordinary round 8 has Round 8 and Done 7. Within a store
 // interval, Done stays at the last stored round while Round goes on.
@@ -82,10 +82,10 @@ func (s *Step) suffixOf(round uint64) uint64 {
 	}
 }
 
-// MayCreatePart records the result of checking a part, and reports whether the part is allowed. A
+// RecordPartCheck records the result of checking a part, and reports whether the part is allowed. A
 // store interval cannot wait for a repair, so a lasting refusal drops the interval. The loop then
 // fails in an ordinary round.
-func (s *Store) MayCreatePart(step *Step, result record.Result, now int64) bool {
+func (s *Store) RecordPartCheck(step *Step, result record.Result, now int64) bool {
 	step.Refusal = result.Detail
 	if result.Code == record.OK {
 		return true

@@ -247,9 +247,9 @@ func (g *GroupGate) wakeDeferredTasks(loop *Step) {
 	}
 }
 
-// FollowWake makes the loop of a task pending when that task returns from farm.Wait. Review then
+// OnTaskWoken makes the loop of a task pending when that task returns from farm.Wait. Review then
 // closes the gate.
-func (s *Store) FollowWake(task *record.Task, now int64) {
+func (s *Store) OnTaskWoken(task *record.Task, now int64) {
 	if loop := s.StepOf(task); loop != nil && loop.steering.phase != unsteered {
 		s.Changed(loop, now)
 	}
@@ -319,9 +319,9 @@ func (s *Store) ReplacementAllowed(submit *record.Submit) record.Result {
 	return record.Result{Code: record.OK}
 }
 
-// FollowChange is called before each change of a namespace. In the group of a steering loop, it
+// BeforeChange is called before each change of a namespace. In the group of a steering loop, it
 // copies the earlier items for readers if necessary, and records the changes of other work.
-func (g *GroupGate) FollowChange(ns *record.Namespace, task *record.Task, delta *record.Delta, at record.Moment) {
+func (g *GroupGate) BeforeChange(ns *record.Namespace, task *record.Task, delta *record.Delta, at record.Moment) {
 	loop := g.steps.steeredByMember[ns.Name]
 	if loop == nil {
 		return
@@ -338,10 +338,10 @@ func (g *GroupGate) FollowChange(ns *record.Namespace, task *record.Task, delta 
 	g.steps.Changed(loop, loop.Active)
 }
 
-// FollowRemoval is FollowChange for a task that is about to remove a namespace.
-func (g *GroupGate) FollowRemoval(ns *record.Namespace, task *record.Task, at record.Moment) {
+// BeforeRemoval is FollowChange for a task that is about to remove a namespace.
+func (g *GroupGate) BeforeRemoval(ns *record.Namespace, task *record.Task, at record.Moment) {
 	if g.steps.steeredByMember[ns.Name] != nil {
-		g.FollowChange(ns, task, g.namespaces.RemovalOf(ns), at)
+		g.BeforeChange(ns, task, g.namespaces.RemovalOf(ns), at)
 	}
 }
 

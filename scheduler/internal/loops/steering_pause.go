@@ -200,9 +200,9 @@ func (s *Step) replacesOutdated(task *record.Task) bool {
 	return outdated != nil && inGroup && task.IsSet() && outdated[position] != 0
 }
 
-// FollowEnd tells the pausing loops about the end of a task, which is a sign of life from the work
+// OnTaskEnded tells the pausing loops about the end of a task, which is a sign of life from the work
 // that they await.
-func (s *Store) FollowEnd(task *record.Task, now int64) {
+func (s *Store) OnTaskEnded(task *record.Task, now int64) {
 	if len(s.steeredByMember) == 0 || (task.Link() != nil && task.Link().InLoop) {
 		return
 	}

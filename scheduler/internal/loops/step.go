@@ -254,7 +254,7 @@ func (s *Store) EnterStep(task *record.Task, now int64) {
 	if task.IsPart() {
 		step.Expect(step.Positions[task.Namespace], false)
 	}
-	s.StepEvent(task, now)
+	s.MarkStepPending(task, now)
 }
 
 // CountLive adds a live task to the numbers of its step (change is 1), or subtracts it (-1).
@@ -276,9 +276,9 @@ func (s *Store) CountLive(task *record.Task, change int) {
 	}
 }
 
-// StepEvent makes the step of a task pending, if there is a step. For the part of a plain step, it
+// MarkStepPending makes the step of a task pending, if there is a step. For the part of a plain step, it
 // also asks for a check of the messages that wait for that part.
-func (s *Store) StepEvent(task *record.Task, now int64) {
+func (s *Store) MarkStepPending(task *record.Task, now int64) {
 	step := s.StepOf(task)
 	if step == nil {
 		return
@@ -296,7 +296,7 @@ func (s *Store) LeaveStep(step *Step, task *record.Task, at record.Moment) {
 	s.CountLive(task, -1)
 	// A retry of the task begins in this first phase again.
 	link.Phase = record.Arriving
-	s.StepEvent(task, at.Now)
+	s.MarkStepPending(task, at.Now)
 	s.leaveStoreInterval(step, task, at)
 	if link.InLoop && !task.IsPart() && task.State == record.Succeeded {
 		s.counts.Messages++

@@ -80,10 +80,10 @@ func NewRoundCutter(homes *WorkingCopyHomes, live *active.OrderedTasks, checkpoi
 	return RoundCutter{WorkingCopyHomes: homes, live: live, checkpoints: checkpoints, counters: counters}
 }
 
-// FollowStop gives up the round of a loop that has just been stopped, if that round lacks a worker.
+// OnLoopStopped gives up the round of a loop that has just been stopped, if that round lacks a worker.
 // A Shared loop has messages of other tokens. Only CutRound cancels these, because its token must
 // apply to them.
-func (c *RoundCutter) FollowStop(step *Step, at record.Moment) {
+func (c *RoundCutter) OnLoopStopped(step *Step, at record.Moment) {
 	if !c.lacksWorker(step, at) || c.dropIfHarmless(step, at) {
 		return
 	}
@@ -92,10 +92,10 @@ func (c *RoundCutter) FollowStop(step *Step, at record.Moment) {
 	}
 }
 
-// FollowCommand is called after each accepted command, so that the stopping loops notice when they
+// AfterCommand is called after each accepted command, so that the stopping loops notice when they
 // have lost their last worker. It leaves a round alone that is half done, because the workers may
 // only restart.
-func (c *RoundCutter) FollowCommand(cmd record.Command, at record.Moment) {
+func (c *RoundCutter) AfterCommand(cmd record.Command, at record.Moment) {
 	switch cmd.(type) {
 	case *record.WorkerLost, *record.WorkerUp:
 		for _, step := range c.steps.loops {

@@ -149,9 +149,9 @@ func (s *Store) CheckCapacity(step *Step) record.Result {
 	case s.open[step.ID] != nil:
 		return record.Result{Code: record.OK}
 	case len(s.open) >= record.MaxOpenSteps:
-		return record.Crowded("%d steps are unfinished, which is the limit", record.MaxOpenSteps)
+		return record.RefuseTemporarily("%d steps are unfinished, which is the limit", record.MaxOpenSteps)
 	case step.IsLoop() && len(s.loops) >= record.MaxOpenLoops:
-		return record.Crowded(`%d loops run, have failed or are stopped, which is the limit: see "farm status"`, record.MaxOpenLoops)
+		return record.RefuseTemporarily(`%d loops run, have failed or are stopped, which is the limit: see "farm status"`, record.MaxOpenLoops)
 	}
 	return record.Result{Code: record.OK}
 }

@@ -99,8 +99,8 @@ func MarkResets(nsStore *namespaces.Store, step *Step) {
 	}
 }
 
-// CanUndo checks that an existing namespace can return to its content before a step.
-func CanUndo(nsStore *namespaces.Store, ns *record.Namespace, step *Step, level uint64) record.Result {
+// UndoAllowed checks that an existing namespace can return to its content before a step.
+func UndoAllowed(nsStore *namespaces.Store, ns *record.Namespace, step *Step, level uint64) record.Result {
 	log := nsStore.UndoLogOf(ns)
 	i := EntryToUndo(log, step)
 	if i < 0 {

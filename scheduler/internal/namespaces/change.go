@@ -249,7 +249,7 @@ func (s *Store) deleteContent(namespace string, level uint64) {
 		keys = append(keys, key)
 		s.changedBytes += uint64(len(encoded) + record.RecordBytes)
 		if refersToChunks(encoded) {
-			pinned = append(pinned, MustUndo(encoded).Previous...)
+			pinned = append(pinned, MustDecodeUndo(encoded).Previous...)
 		}
 		return true
 	})

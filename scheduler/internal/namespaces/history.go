@@ -145,11 +145,11 @@ func (s *Store) UndoOf(namespace string, version uint64) *Undo {
 	if rec == nil {
 		return nil
 	}
-	return MustUndo(rec)
+	return MustDecodeUndo(rec)
 }
 
-// MustUndo decodes an undo record, and panics if it is damaged.
-func MustUndo(rec []byte) *Undo {
+// MustDecodeUndo decodes an undo record, and panics if it is damaged.
+func MustDecodeUndo(rec []byte) *Undo {
 	undo, err := decodeUndo(rec)
 	if err != nil {
 		panic("scheduler: undo record: " + err.Error())
@@ -171,7 +171,7 @@ func (s *Store) addUndo(ns *record.Namespace, undo *Undo) {
 	if ns.Version > record.HistoryVersions {
 		oldest := UndoKey(ns.Name, ns.Version-record.HistoryVersions)
 		if rec := s.records.Get(oldest); rec != nil && refersToChunks(rec) {
-			s.unpinPrevious(MustUndo(rec))
+			s.unpinPrevious(MustDecodeUndo(rec))
 		}
 		s.records.Delete(oldest)
 	}
@@ -200,7 +200,7 @@ func (s *Store) trimHistory(ns *record.Namespace, newestBytes uint64) {
 		if !refersToChunks(rec) {
 			continue
 		}
-		undo := MustUndo(rec)
+		undo := MustDecodeUndo(rec)
 		total += undo.previousInChunks
 		if total <= record.MaxPastBytes {
 			continue

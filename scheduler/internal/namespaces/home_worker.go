@@ -171,9 +171,9 @@ func (s *Store) countLarge(ns *record.Namespace) {
 	}
 }
 
-// AdaptLarge sets the size from which namespaces are large at a feature level, and counts them
+// UpdateLargeThreshold sets the size from which namespaces are large at a feature level, and counts them
 // again if that size changes.
-func (s *Store) AdaptLarge(level uint64) {
+func (s *Store) UpdateLargeThreshold(level uint64) {
 	if level < since.SmallerStays || s.largeBytes == resources.StayingBytes {
 		return
 	}

@@ -154,7 +154,7 @@ func (s *Store) Loaded(level uint64) {
 	for _, ns := range s.byName { // only maxima
 		s.CountQueue(ns)
 	}
-	s.AdaptLarge(level)
+	s.UpdateLargeThreshold(level)
 }
 
 // LoadOnly reads the named namespaces, for a store that only answers queries about their content.

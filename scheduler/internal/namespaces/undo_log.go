@@ -165,7 +165,7 @@ func (s *Store) ResavedBytes(ns *record.Namespace, delta *record.Delta) uint64 {
 	}
 	log := s.UndoLogOf(ns)
 	b := s.records.Get(log.SavedKey(log.Newest().Serial))
-	if b == nil || len(s.unsavedItems(ns, delta, MustUndo(b).Previous)) == 0 {
+	if b == nil || len(s.unsavedItems(ns, delta, MustDecodeUndo(b).Previous)) == 0 {
 		return 0
 	}
 	return uint64(len(b))
@@ -174,7 +174,7 @@ func (s *Store) ResavedBytes(ns *record.Namespace, delta *record.Delta) uint64 {
 // SavedItems returns the saved items of the entry at an index, sorted by key.
 func (s *Store) SavedItems(log *record.UndoLog, index int) []record.Item {
 	if b := s.records.Get(log.SavedKey(log.Steps[index].Serial)); b != nil {
-		return MustUndo(b).Previous
+		return MustDecodeUndo(b).Previous
 	}
 	return nil
 }
@@ -196,7 +196,7 @@ func (s *Store) ContentBefore(log *record.UndoLog, from int) map[string]record.I
 func (s *Store) CutUndoLog(log *record.UndoLog, from, to int) {
 	for _, entry := range log.Steps[from:to] {
 		if entry.InChunks > 0 {
-			s.unpinPrevious(MustUndo(s.records.Get(log.SavedKey(entry.Serial))))
+			s.unpinPrevious(MustDecodeUndo(s.records.Get(log.SavedKey(entry.Serial))))
 		}
 		s.records.Delete(log.SavedKey(entry.Serial))
 	}

@@ -207,7 +207,7 @@ func (set *needsSet) shortageCause(workers []*Worker) (cause waiting.Cause, reme
 	// kindNeeds name the kind of work or the handler. Any need counts as missing unless one worker
 	// has it together with kindNeeds.
 	kindNeeds := slices.DeleteFunc(slices.Clone(needs), func(need string) bool {
-		return kindToAllow(need) == "" && !kinds.Hosted([]string{need})
+		return kindToAllow(need) == "" && !kinds.HasHandlers([]string{need})
 	})
 	kind := ""
 	for _, need := range kindNeeds {

@@ -176,10 +176,10 @@ func (p *Placement) removeIdleQueue(queue *Queue) {
 	}
 }
 
-// Flows reports whether a new task with the queue, key and needs of a demand would start soon. That
+// WouldStartSoon reports whether a new task with the queue, key and needs of a demand would start soon. That
 // is the case if no limit of its queue or key is reached, and the queue's tasks with the same needs
 // have a worker in service, and fewer candidates than the given threshold.
-func (p *Placement) Flows(demand Demand, threshold int) bool {
+func (p *Placement) WouldStartSoon(demand Demand, threshold int) bool {
 	queue := p.Queue(demand.Queue)
 	if queue == nil {
 		return true

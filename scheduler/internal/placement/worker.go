@@ -80,7 +80,7 @@ func (w *Worker) fits(needs []string) bool {
 			return false
 		}
 	}
-	return !w.hasHandlers || kinds.Hosted(needs)
+	return !w.hasHandlers || kinds.HasHandlers(needs)
 }
 
 // isInService reports whether the worker takes tasks, now or when it has capacity.
@@ -160,7 +160,7 @@ func (w *Worker) Meets(needs []string) bool { return w.fits(needs) }
 func (p *Placement) AddWorkers(workers ...*Worker) {
 	for _, worker := range workers {
 		worker.placement = p
-		worker.hasHandlers = kinds.Hosted(worker.Has)
+		worker.hasHandlers = kinds.HasHandlers(worker.Has)
 		if i, found := searchWorkers(p.workers, worker); !found {
 			p.workers = slices.Insert(p.workers, i, worker)
 		}

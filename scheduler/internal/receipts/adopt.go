@@ -290,7 +290,7 @@ func (b *Book) adoptLoopMarker(l *ledger.Ledger, ns *record.Namespace, marker *r
 		return
 	}
 	recordOverwrite := func(itemKey, taskID string, leftByLoop record.ContentSum) {
-		if taskID == "" || !group.LacksName(taskID) { // a task with a chosen ID has a receipt of its own
+		if taskID == "" || !group.HasGeneratedRoot(taskID) { // a task with a chosen ID has a receipt of its own
 			return
 		}
 		sums := func() (before, after uint64) { return uint64(leftByLoop), 0 }
@@ -325,7 +325,7 @@ func (b *Book) adoptChanges(ns *record.Namespace) {
 		}
 		for _, item := range b.namespaces.UndoOf(ns.Name, version.Number).Previous {
 			leftByReceipt[item.Key] = item
-			if group.LacksName(version.Task) && changedBy[item.Key] == "" {
+			if group.HasGeneratedRoot(version.Task) && changedBy[item.Key] == "" {
 				changedKeys = append(changedKeys, item.Key)
 				changedBy[item.Key] = version.Task
 			}

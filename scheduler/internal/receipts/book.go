@@ -31,7 +31,7 @@ type Book struct {
 	blobs       *blobs.Store
 	access      *access.Control
 
-	ending endingTask // what FollowSuccess must know about the task that is being committed
+	ending endingTask // what RecordSuccess must know about the task that is being committed
 }
 
 // Parts are the other components of the state that a Book uses.
@@ -202,9 +202,9 @@ func (b *Book) SetAt(submit *record.Submit) int64 {
 	return 0
 }
 
-// Governs reports whether a finished task sets a variable under a chosen ID, and has not succeeded
+// IsDecidedByReceipts reports whether a finished task sets a variable under a chosen ID, and has not succeeded
 // or has lost its receipt. Only the receipts then tell whether the set still counts.
-func (b *Book) Governs(task *record.Task) bool {
+func (b *Book) IsDecidedByReceipts(task *record.Task) bool {
 	setRequest, _ := splitSetID(task.ID)
 	isFinishedSet := setRequest != "" && task.State.Final()
 	return b.keepsReceipts() && isFinishedSet && (task.State != record.Succeeded || b.hasLostReceipt(task))

@@ -17,10 +17,10 @@ import (
 // that a restore or an undo takes back. Otherwise a script would skip a command whose effect is
 // gone, or repeat a command whose effect is there.
 
-// FollowReplacement lets the receipts follow the content: a fork gets those of its original, and a
+// BeforeRestoreOrFork lets the receipts follow the content: a fork gets those of its original, and a
 // restore or undo takes away those whose effect it removes. It must be called before the change of
 // a task of the kind Restore or Fork, and ignores other tasks.
-func (b *Book) FollowReplacement(ns *record.Namespace, task *record.Task, delta *record.Delta, level uint64) {
+func (b *Book) BeforeRestoreOrFork(ns *record.Namespace, task *record.Task, delta *record.Delta, level uint64) {
 	if task.Kind == record.Fork {
 		original := wire.NewReader(task.Body).String() // the body begins with that name
 		if exported := b.Export(original); exported != nil {
@@ -139,13 +139,13 @@ func (b *Book) TakeReceipts(delta *record.Delta) (*ledger.Copy, record.Result) {
 	return record.DecodeReceipts(exported)
 }
 
-// FollowImport gives a namespace the result of TakeReceipts, after the task of the import has
+// AfterImport gives a namespace the result of TakeReceipts, after the task of the import has
 // created that namespace.
 //
 // Some of the receipts can be for messages from the commands of other groups. Such a command counts
 // the imported namespace among its receivers only if the namespace has its old name, and if the
 // task's token can use the command's home, which is the first namespace of its group.
-func (b *Book) FollowImport(ns *record.Namespace, task *record.Task, receipts *ledger.Copy) {
+func (b *Book) AfterImport(ns *record.Namespace, task *record.Task, receipts *ledger.Copy) {
 	if receipts == nil || !ns.Exists() {
 		return
 	}

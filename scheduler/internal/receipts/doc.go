@@ -42,10 +42,10 @@
 //
 //   - Before new work, they ask it. [Book.AnswerTask] answers the submission of a task.
 //     [Book.ReplayOf] returns a [Replay], which does so for a step or loop.
-//   - While work takes effect, they tell it: [Book.FollowChange], [Book.FollowSubtask],
-//     [Book.FollowSuccess] and [Book.SaveRounds].
-//   - When content is replaced or removed, the receipts go along: [Book.FollowReplacement],
-//     [Book.FollowImport], [Book.BeginUndo] and [Book.Clear].
+//   - While work takes effect, they tell it: [Book.BeforeChange], [Book.AttributeSubtask],
+//     [Book.RecordSuccess] and [Book.SaveRounds].
+//   - When content is replaced or removed, the receipts go along: [Book.BeforeRestoreOrFork],
+//     [Book.AfterImport], [Book.BeginUndo] and [Book.Clear].
 //
 // [Book.AdoptWork] gives receipts to the work that has run before the level NamespaceReceipts.
 //

@@ -15,14 +15,14 @@ import (
 // receipt grows with the commit of a task, in these calls of the scheduler:
 //
 //	FollowChange   begins the receipt, and records the names that the task changes
-//	FollowSubtask  notes the messages of the task, whose effects belong to the same command
-//	FollowSuccess  stores the receipt with the result
+//	AttributeSubtask  notes the messages of the task, whose effects belong to the same command
+//	RecordSuccess  stores the receipt with the result
 //
 // All three run in the same command of the log, so no crash separates an effect from its receipt.
 // An effect that no receipt can show, such as a sent mail, marks its command as escaped
 // (markEscape).
 
-// endingTask collects the facts about a client's task during its commit, for FollowSuccess.
+// endingTask collects the facts about a client's task during its commit, for RecordSuccess.
 type endingTask struct {
 	task             *record.Task
 	receipt          *ledger.Receipt // the receipt that its change has begun, or nil
@@ -38,10 +38,10 @@ func (b *Book) endingOf(task *record.Task) *endingTask {
 	return &b.ending
 }
 
-// FollowChange records in the ledger of a namespace which names a task is about to change, and
+// BeforeChange records in the ledger of a namespace which names a task is about to change, and
 // begins the receipt of its command if necessary. It must be called before each change of items.
-// FollowReplacement handles restores and forks.
-func (b *Book) FollowChange(ns *record.Namespace, task *record.Task, delta *record.Delta) {
+// BeforeRestoreOrFork handles restores and forks.
+func (b *Book) BeforeChange(ns *record.Namespace, task *record.Task, delta *record.Delta) {
 	if !b.keepsReceipts() || task.Kind == record.Restore || task.Kind == record.Fork {
 		return
 	}
@@ -63,7 +63,7 @@ func (b *Book) FollowChange(ns *record.Namespace, task *record.Task, delta *reco
 		mustPut = true
 	}
 	switch {
-	case isDirect && receipt.Kind != ledger.Loop: // FollowSuccess stores it, with its result
+	case isDirect && receipt.Kind != ledger.Loop: // RecordSuccess stores it, with its result
 		b.endingOf(task).receipt = receipt
 	case mustPut:
 		l.Put(receipt)
@@ -200,8 +200,8 @@ func (b *Book) overlaps(newest, added *ledger.Receipt) bool {
 	return newest.Order > added.Order || stillRuns
 }
 
-// FollowSubtask makes a new subtask a part of the work of its parent's command.
-func (b *Book) FollowSubtask(task, parent *record.Task) {
+// AttributeSubtask makes a new subtask a part of the work of its parent's command.
+func (b *Book) AttributeSubtask(task, parent *record.Task) {
 	if !b.keepsReceipts() {
 		return
 	}
@@ -224,10 +224,10 @@ func (b *Book) FollowSubtask(task, parent *record.Task) {
 	}
 }
 
-// FollowOwnRemoval must be called before the success of a method that removes its own namespace.
+// BeforeOwnRemoval must be called before the success of a method that removes its own namespace.
 // That removal is the work of the method's command, so the command forgets that it had a receipt
 // there. A replay would otherwise take the missing receipt for a loss.
-func (b *Book) FollowOwnRemoval(task *record.Task) {
+func (b *Book) BeforeOwnRemoval(task *record.Task) {
 	if !b.keepsReceipts() {
 		return
 	}
@@ -242,9 +242,9 @@ func (b *Book) FollowOwnRemoval(task *record.Task) {
 	}
 }
 
-// FollowSuccess completes the receipt of a task that has just succeeded, before the farm stores
+// RecordSuccess completes the receipt of a task that has just succeeded, before the farm stores
 // that task.
-func (b *Book) FollowSuccess(task *record.Task) {
+func (b *Book) RecordSuccess(task *record.Task) {
 	// A void task of a loop ends without a record.
 	if !b.keepsReceipts() || task.Namespace == "" || task.IsVoid() {
 		return

@@ -111,7 +111,7 @@ func (r *Replay) describeFinding() string {
 	r.eachReceipt(func(namespace string, l *ledger.Ledger, receipt *ledger.Receipt) {
 		finding := l.Check(receipt)
 		if finding == nil && gainsRounds {
-			finding = l.CheckGain(receipt)
+			finding = l.CheckFurtherRounds(receipt)
 		}
 		if finding == nil && gainsRounds && hadEnded { // later commands have seen the loop's old result
 			_, finding = l.Successors(receipt)
@@ -223,10 +223,10 @@ func (r *Replay) missingParts() (missing []string) {
 	return missing
 }
 
-// AnewAfterEdit returns the advice for a command whose ID belongs to other work. It returns nil
+// RestartAdvice returns the advice for a command whose ID belongs to other work. It returns nil
 // unless that work has a receipt in one of the namespaces, because only then does their removal
 // free the ID.
-func (b *Book) AnewAfterEdit(id string, namespaces []string) *record.Anew {
+func (b *Book) RestartAdvice(id string, namespaces []string) *record.Anew {
 	hasRunIn := func(name string) bool { return b.RanAt(name, id) != 0 }
 	if !slices.ContainsFunc(namespaces, hasRunIn) {
 		return nil

@@ -326,7 +326,7 @@ func (r *Replay) succeededPart(position int) *record.Task {
 // gone. Later commands then do not run again there; see skippedTaskWithoutEffect.
 func (r *Replay) noteSkipWithoutEffect() {
 	if l := r.ledgers.Of(r.step.Group[0]); l != nil {
-		l.NoteLack(r.author())
+		l.RecordMissingEffect(r.author())
 	}
 }
 

@@ -77,7 +77,7 @@ func (b *Book) holderWithoutReceipt(submit *record.Submit, key string, holder *r
 	// lacks its effect.
 	if holder.LedgerFacts().Escaped || b.hasOutsideEffect(author, step) {
 		if l := b.ledgers.Of(holder.Namespace); l != nil {
-			l.NoteLack(author)
+			l.RecordMissingEffect(author)
 		}
 		return holder
 	}

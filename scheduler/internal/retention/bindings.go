@@ -127,9 +127,9 @@ func bindingCountKey(namespace string) string { return "on/" + namespace }
 // Only the report of a method makes a task a named timer, a request or a reply. No encoding of a
 // Submit has these parts, so no client, schedule, cell or handler can forge a reply.
 
-// BoundSubmits checks the timers and replies in the report of a task, and returns the report's
+// SubmitsWithBindings checks the timers and replies in the report of a task, and returns the report's
 // submissions with their bindings.
-func (r *Store) BoundSubmits(task *record.Task, report *record.Complete, level uint64) ([]*record.Submit, record.Result) {
+func (r *Store) SubmitsWithBindings(task *record.Task, report *record.Complete, level uint64) ([]*record.Submit, record.Result) {
 	isTransaction := report.Access != nil
 	switch {
 	case !report.HasBindings():

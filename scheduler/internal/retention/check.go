@@ -201,7 +201,7 @@ func (r *Store) expectedSize(key string, counted uint64) uint64 {
 	if !strings.HasPrefix(key, taskPrefix) {
 		return uint64(len(b))
 	}
-	task := record.MustTask(b)
+	task := record.MustDecodeTask(b)
 	// A retry has replaced the task, or a user has dismissed it.
 	if task.Handling != record.Unhandled {
 		return counted // the record has changed since its end, and may have lost its files

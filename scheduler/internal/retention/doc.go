@@ -52,7 +52,7 @@
 //     [Store.RemoveTasksOfJob] does so for a whole job.
 //   - [Store.FindForClient] and [Store.HoldOf] tell whether a finished task still owns its ID, and
 //     [Store.FreeID] gives the ID to a new task.
-//   - [Store.KeepAllowed] and [Store.WaitForRepairs] hold back new work whose class is full.
+//   - [Store.KeepAllowed] and [Store.RepairWaitOf] hold back new work whose class is full.
 //   - [Store.FinishedFrom] lists the finished tasks, and an [Observer] follows them.
 //
 // Two further subjects are here because they decide which finished tasks must stay: the [Bindings]

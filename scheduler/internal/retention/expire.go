@@ -339,7 +339,7 @@ func (r *Store) removeEntry(kind byte, id string, ended int64) {
 // removeFinished removes the record of a finished task, and returns the task. Unless a retry
 // follows, the caller must call ReleaseFinished.
 func (r *Store) removeFinished(id string) *record.Task {
-	task := record.MustTask(r.rec.Get(taskPrefix + id))
+	task := record.MustDecodeTask(r.rec.Get(taskPrefix + id))
 	r.parked.count(task, -1)
 	r.deleteFinished(task)
 	return task

@@ -89,7 +89,7 @@ func (r *Store) replacementsOf(task *record.Task) (found replacements) {
 	prefix := taskPrefix + task.ID + "/"
 	var finished []*record.Task
 	r.rec.Scan(prefix, "", func(key string, encoded []byte) (more bool) {
-		other := record.MustTask(encoded)
+		other := record.MustDecodeTask(encoded)
 		if other.Parent != task.Parent || other.FoldOf != "" || !other.Replaces(task) {
 			return true
 		}
@@ -233,5 +233,5 @@ func (r *Store) isOverwritten(id string, ended int64, at record.Moment) bool {
 	if encoded == nil {
 		return true
 	}
-	return at.Level >= since.DistinctFolds && record.MustTask(encoded).Finished != ended
+	return at.Level >= since.DistinctFolds && record.MustDecodeTask(encoded).Finished != ended
 }

@@ -86,7 +86,7 @@ func (r *Store) keptForJobUntil(taskID string, at record.Moment) int64 {
 	if r.live.Pipelines.HoldsTask(taskID) {
 		return at.Now + heldExtension
 	}
-	task := record.MustTask(r.rec.Get(taskPrefix + taskID))
+	task := record.MustDecodeTask(r.rec.Get(taskPrefix + taskID))
 	if task.Job == "" || task.Timing().Keep != 0 {
 		return 0
 	}

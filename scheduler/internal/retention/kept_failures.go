@@ -135,13 +135,13 @@ func (r *Store) stayIfKeptFailure(entry classEntry, at record.Moment) bool {
 	return true
 }
 
-// WaitForRepairs returns the wait for a task whose successful report submits a subtask for a full
+// RepairWaitOf returns the wait for a task whose successful report submits a subtask for a full
 // destination, and otherwise nil.
 //
 // A subtask that has just succeeded can always submit one task for its own destination. That adds
 // nothing, and the healthy series of timers continue. A loop stops at its first failure, so it
 // never waits.
-func (r *Store) WaitForRepairs(task *record.Task, children []*record.Submit) *record.MemoryWait {
+func (r *Store) RepairWaitOf(task *record.Task, children []*record.Submit) *record.MemoryWait {
 	// No destination can be full while all of them together are below the limit of one.
 	if len(children) == 0 || !r.classes.keptFailures.reaches(r.Limits.Lasting) {
 		return nil

@@ -122,7 +122,7 @@ func (r *Store) partWithFiles(loop *loops.Step, round uint64, position int) *rec
 }
 
 func (r *Store) removeBundle(bundle removableBundle, at record.Moment) {
-	bundle.loopHistory.GiveWay(bundle.LoopHistoryBundle)
+	bundle.loopHistory.EvictBundle(bundle.LoopHistoryBundle)
 	if bundle.part != nil {
 		r.ForgetFinished(bundle.part, at)
 	}

@@ -49,7 +49,7 @@ func (r *Store) FinishedFrom(from string, maxEntries int, at record.Moment, visi
 			position.below--
 		}
 		hasRecord := entry.isTask() && !r.isOverwritten(entry.id, entry.at, at)
-		if hasRecord && !visit(record.MustTask(r.rec.Get(entry.key())).In(r.rec)) {
+		if hasRecord && !visit(record.MustDecodeTask(r.rec.Get(entry.key())).In(r.rec)) {
 			break
 		}
 	}

@@ -54,7 +54,7 @@ func listedKind(task *record.Task) byte {
 // hasValues reports whether a finished task has a large result, attachments, output files or a
 // reusable result.
 func hasValues(task *record.Task) bool {
-	return task.LargeResult != nil || task.Holds() || task.OutputFiles() != nil || task.Reusable()
+	return task.LargeResult != nil || task.HoldsAttachments() || task.OutputFiles() != nil || task.Reusable()
 }
 
 // retainByOutcome chooses the place for l, the entry of a task that has just become final.
@@ -204,7 +204,7 @@ func (r *Store) KeepAllowed(options *record.TaskOptions) record.Result {
 	if !used.reaches(limit) {
 		return record.Result{Code: record.OK}
 	}
-	return record.Crowded("the farm cannot promise to keep the task: it has %d finished tasks of %d MiB with a retention period of their own, "+
+	return record.RefuseTemporarily("the farm cannot promise to keep the task: it has %d finished tasks of %d MiB with a retention period of their own, "+
 		`and the limits are %d tasks and %d MiB; submit it without that period, wait until others expire, or use "farm task remove --force"`,
 		used.Count, used.Bytes>>20, limit.Count, limit.Bytes>>20)
 }

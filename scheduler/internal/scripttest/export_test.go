@@ -101,10 +101,10 @@ func TestEditInForksNeverAdvisesToRemoveTheOriginals(t *testing.T) {
 		f.change(name, record.Fork, record.ForkBody(originals[i]))
 	}
 	for _, id := range []string{setup.id, loop.id} {
-		if a := f.Ledgers().AnewAfterEdit(id, forks); !slices.Equal(a.Remove, forks) || !a.NeedsNewIDs {
+		if a := f.Ledgers().RestartAdvice(id, forks); !slices.Equal(a.Remove, forks) || !a.NeedsNewIDs {
 			t.Errorf("advice for %s in the forks: %+v", id, a)
 		}
-		if a := f.Ledgers().AnewAfterEdit(id, originals); !slices.Equal(a.Remove, originals) || a.NeedsNewIDs {
+		if a := f.Ledgers().RestartAdvice(id, originals); !slices.Equal(a.Remove, originals) || a.NeedsNewIDs {
 			t.Errorf("advice for %s in the originals: %+v", id, a)
 		}
 	}

@@ -58,14 +58,14 @@ type streak struct {
 	pause int64 // length of the last cooldown
 }
 
-// CoolsDown reports whether a worker gets the inputs of a job only as probes. worker can be nil.
-func (h *Health) CoolsDown(worker *record.Worker, jobID string) bool {
+// IsInCooldown reports whether a worker gets the inputs of a job only as probes. worker can be nil.
+func (h *Health) IsInCooldown(worker *record.Worker, jobID string) bool {
 	return slices.ContainsFunc(h.tracks[worker][cooldown], func(track *trackRecord) bool {
 		return track.job == jobID && track.streak.phase != counting
 	})
 }
 
-// followForCooldown is the part of FollowReport for cooldowns. tallied is the job that counts the
+// followForCooldown is the part of RecordReport for cooldowns. tallied is the job that counts the
 // results of the task by worker, or nil.
 func (h *Health) followForCooldown(task *record.Task, report *record.Complete, tallied *record.Job, now int64) {
 	hasResults := report.Status == record.Success || report.InputsDone > 0

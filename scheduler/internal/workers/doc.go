@@ -8,7 +8,7 @@
 // worker has not seen.
 //
 // [Health] keeps tasks away from the workers on which they fail, with quarantines and cooldowns.
-// The rules of package scheduler pass it each report ([Health.FollowReport]), each start
+// The rules of package scheduler pass it each report ([Health.RecordReport]), each start
 // ([Health.RecordProbe]) and the time ([Health.Advance]), and ask it which workers a task avoids
 // ([Health.Avoided]).
 //

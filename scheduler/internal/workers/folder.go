@@ -62,9 +62,9 @@ func (l *List) EachDeadline(next func(int64)) {
 // Placement.UpdateServed.
 func (l *List) ForgetUnseen(worker *record.Worker) { l.setUnseen(worker, nil) }
 
-// SeekFolders must be called after a rise of the feature level. Each worker whose release can look
+// EnableFolderSearch must be called after a rise of the feature level. Each worker whose release can look
 // for the folder of a client then counts as seeing all folders except its unseen ones.
-func (l *List) SeekFolders(level uint64) {
+func (l *List) EnableFolderSearch(level uint64) {
 	for _, worker := range l.all {
 		if worker.Place.SeeksFolders != worker.CanSeekFolders(level) {
 			worker.Place.SeeksFolders = true

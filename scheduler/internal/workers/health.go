@@ -121,11 +121,11 @@ func NewHealth(workers *List, level *uint64) Health {
 	}
 }
 
-// FollowReport counts the accepted report of a running task, before the attempt ends. It returns
+// RecordReport counts the accepted report of a running task, before the attempt ends. It returns
 // the report that counts for the task: the given one, or a Failure in place of Unfit if no fit
 // worker is left. If the report is a failure, tallied is the job that counts the results of the
 // task by worker, or nil.
-func (h *Health) FollowReport(task *record.Task, report *record.Complete, tallied *record.Job, now int64) *record.Complete {
+func (h *Health) RecordReport(task *record.Task, report *record.Complete, tallied *record.Job, now int64) *record.Complete {
 	h.followForCooldown(task, report, tallied, now)
 	return h.followForQuarantine(task, report, now)
 }

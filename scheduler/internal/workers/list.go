@@ -59,9 +59,9 @@ func (l *List) Current(id string, incarnation uint64) (*record.Worker, record.Re
 	return worker, record.Result{Code: record.OK}
 }
 
-// Patient is Current for the commands WorkerSilent and WorkerHeard, with which the farm waits for a
+// CurrentForSilence is Current for the commands WorkerSilent and WorkerHeard, with which the farm waits for a
 // silent worker. It also refuses them below their feature level.
-func (l *List) Patient(id string, incarnation, level uint64) (*record.Worker, record.Result) {
+func (l *List) CurrentForSilence(id string, incarnation, level uint64) (*record.Worker, record.Result) {
 	if level < since.Patience {
 		return nil, record.Refuse(record.Invalid, "the farm waits for silent workers only from feature level %d on", since.Patience)
 	}

@@ -87,7 +87,7 @@ func (h *Health) Quarantines(worker *record.Worker) (list []Quarantine) {
 	return list
 }
 
-// followForQuarantine is the part of FollowReport for quarantines.
+// followForQuarantine is the part of RecordReport for quarantines.
 func (h *Health) followForQuarantine(task *record.Task, report *record.Complete, now int64) *record.Complete {
 	switch report.Status {
 	case record.Success:

@@ -307,7 +307,7 @@ func (ex *execution) execute(folder *workdir.Folder) error {
 // sandbox, which would not hinder another attempt.
 func (ex *execution) addDiagnostics(tree *sandbox.Tree, output *subprocess.Output, folder *workdir.Folder, exit sandbox.Exit) error {
 	var messages string
-	output.Observed(func() { messages = ex.stderrTail.Text() })
+	output.AfterObserved(func() { messages = ex.stderrTail.Text() })
 	unexplained := messages
 	folders := ex.runFolders(folder)
 	if exit.Code == 0 { // a script goes on after a failed line, and a tool can skip its work
@@ -363,7 +363,7 @@ func (ex *execution) wait(tree *sandbox.Tree, witness *sandbox.Witness) (sandbox
 			signalled = nil // the closed channel must not be chosen again
 			signalGraceOver = time.After(ex.graceAfterSignal(witness.Signal()))
 		case <-signalGraceOver:
-			if !ex.Stops() { // otherwise the command has the rest of the drain to clean up
+			if !ex.IsStopping() { // otherwise the command has the rest of the drain to clean up
 				ex.stop(runner.ErrSignalled)
 			}
 		case <-timedOut:

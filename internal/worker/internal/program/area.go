@@ -25,7 +25,7 @@ func (c *exchange) moveToArea(parts [][]byte) [][]byte {
 	if size < minAreaBytes || size > len(c.area) || !c.knowsArea || !c.request.HasOnlyArguments() {
 		return parts
 	}
-	c.meter.Lend(int64(size)) // the bytes count as private memory of the process
+	c.meter.RecordShared(int64(size)) // the bytes count as private memory of the process
 	free := c.area
 	for _, part := range parts {
 		free = free[copy(free, part):]

@@ -55,7 +55,7 @@ func (c *exchange) collectForCheckpoint(ctx context.Context) (written attempts.R
 	if err := c.folder.CheckSpace(); err != nil { // much code ignores the errors of its writes
 		return written, err
 	}
-	if err := c.folder.Collect(ctx, &written, workdir.Collection{}); err != nil {
+	if err := c.folder.Collect(ctx, &written, workdir.CollectOptions{}); err != nil {
 		return written, fmt.Errorf("the checkpoint includes the files in the private folder, unlike those in TMPDIR: %w", err)
 	}
 	return written, nil

@@ -331,7 +331,7 @@ func (c *exchange) takeResponse(body []byte) (mustEnd bool, err error) {
 		}
 	}
 	mayEncode := c.request.ForFold || c.method != nil
-	c.meter.Allocated(min(max(resp.Allocated, 0), resources.MaxMemory))
+	c.meter.AddAllocated(min(max(resp.Allocated, 0), resources.MaxMemory))
 	for _, result := range resp.Results {
 		if result.Error != "" {
 			c.results.AddError(text.Valid(result.Error))

@@ -130,7 +130,7 @@ func (a *Attempt) countsAsLasting(err error) bool {
 	switch {
 	case class == lasting:
 		return true
-	case class == passing && !a.Ran, a.base.Stops():
+	case class == passing && !a.Ran, a.base.IsStopping():
 		return false
 	case a.Ran && a.base.OneAttempt: // no worker could count the faults, so they would have no limit
 		return true

@@ -115,8 +115,8 @@ func (a *Attempt) CountLost(ctx context.Context, f *workdir.Folder) *outcome.Fai
 }
 
 // collectOptions returns the options for the files of the attempt.
-func (a *Attempt) collectOptions() workdir.Collection {
-	options := workdir.Collection{
+func (a *Attempt) collectOptions() workdir.CollectOptions {
+	options := workdir.CollectOptions{
 		Large:        true,
 		Ended:        a.Assign.Kind == string(kinds.Command), // the process of a program outlasts its call
 		Named:        a.Assign.Step != nil,

@@ -23,7 +23,7 @@ func (p *Plain) Admit(task *api.Assign) error {
 		return nil
 	case task.By == "": // By is the token whose rights the task has
 		return needsSandbox("a task without a token cannot run without the sandbox", "submit it with a token")
-	case p.Owner != "" && strings.HasSuffix(task.By, kinds.WithOutsider):
+	case p.Owner != "" && strings.HasSuffix(task.By, kinds.OutsiderSuffix):
 		return needsSandbox("only token "+p.Owner+" may do without the sandbox, which is off on this worker, and another token has started or chosen this task",
 			"start it with the token that may")
 	case p.Owner != "" && !isToken(task.By, p.Owner):

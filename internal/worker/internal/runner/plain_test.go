@@ -24,9 +24,9 @@ func TestWhatAWorkerWithoutTheSandboxAdmits(t *testing.T) {
 		{&Plain{Owner: "alice"}, "alice.b.3f9a12c4", "grant:network", false},
 		{&Plain{Owner: "alice"}, "bob.3f9a12c4", "grant:network", false},
 		{&Plain{Owner: alice}, "alice.00000000", "grant:network", false},
-		{&Plain{Owner: alice}, alice + kinds.WithOutsider, "grant:network", false},
-		{&Plain{Owner: "alice"}, alice + kinds.WithOutsider, "grant:network", false},
-		{&Plain{}, alice + kinds.WithOutsider, "grant:network", true},
+		{&Plain{Owner: alice}, alice + kinds.OutsiderSuffix, "grant:network", false},
+		{&Plain{Owner: "alice"}, alice + kinds.OutsiderSuffix, "grant:network", false},
+		{&Plain{}, alice + kinds.OutsiderSuffix, "grant:network", true},
 		{&Plain{Owner: alice}, alice + ".00000000", "grant:network", false},
 	} {
 		err := c.plain.Admit(&api.Assign{By: c.by, Grants: []string{c.grant}})

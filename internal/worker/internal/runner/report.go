@@ -157,7 +157,7 @@ func (a *Attempt) ReportError(ctx context.Context, err error, failure *outcome.F
 
 // disturbedReport returns the report for a passing fault.
 func (a *Attempt) disturbedReport(cause string) attempts.Report {
-	if a.base.Stops() {
+	if a.base.IsStopping() {
 		return attempts.Report{}
 	}
 	return a.bareReport(api.Ending_DISTURBED, cause)

@@ -99,14 +99,14 @@ func (b *Base) Witness() (*sandbox.Witness, error) {
 //
 // The witness must be older than the code's process. The caller must not hold the lock.
 func (a *Attempt) CheckSignals(ctx context.Context, witness Witness, ending Ending, ran time.Duration) error {
-	stoppedBefore := a.base.Stops()
+	stoppedBefore := a.base.IsStopping()
 	if witness.Signalled() || (stoppedBefore && ending == KilledByAnother) {
 		return ErrSignalled
 	}
 	// Two things announce a signal. The worker's own stop can be the first of the signals, and
 	// Slurm sends SIGCONT to all processes before SIGTERM.
 	lately := time.Now().Add(-SignalWait)
-	expectsSignal := func() bool { return a.base.Stops() || witness.Continued().After(lately) }
+	expectsSignal := func() bool { return a.base.IsStopping() || witness.Continued().After(lately) }
 	wait := max(ending.witnessWait(ran), a.base.SlowSender)
 	if !expectsSignal() && wait < leastWait {
 		return nil
@@ -116,7 +116,7 @@ func (a *Attempt) CheckSignals(ctx context.Context, witness Witness, ending Endi
 		if err := awaitWitness(ctx, witness, wait, a.base.Agent.Stopping()); err != nil {
 			return err
 		}
-		if (ending == Killed || ending == KilledByAnother) && a.base.Stops() {
+		if (ending == Killed || ending == KilledByAnother) && a.base.IsStopping() {
 			return ErrSignalled
 		}
 		if !expectsSignal() {
@@ -170,8 +170,8 @@ func (b *Base) awaitStop(ctx context.Context) {
 	}
 }
 
-// Stops reports whether the worker has begun to stop.
-func (b *Base) Stops() bool { return isClosed(b.Agent.Stopping()) }
+// IsStopping reports whether the worker has begun to stop.
+func (b *Base) IsStopping() bool { return isClosed(b.Agent.Stopping()) }
 
 func isClosed(c <-chan struct{}) bool {
 	select {

@@ -199,8 +199,8 @@ func (l *Link) Interrupt(reason Interruption) {
 	}
 }
 
-// Grant lets an interrupted exchange continue for a grace period, unless its attempt was discarded.
-func (l *Link) Grant(grace time.Duration) {
+// AllowGrace lets an interrupted exchange continue for a grace period, unless its attempt was discarded.
+func (l *Link) AllowGrace(grace time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.interruption != Discarded {
@@ -212,7 +212,7 @@ func (l *Link) Grant(grace time.Duration) {
 // end. It discards what the child sends. It does not wait for an attempt that is discarded.
 func (l *Link) HangUp(grace time.Duration) {
 	l.SetDeadline(pastDeadline)
-	l.Grant(grace)
+	l.AllowGrace(grace)
 	_ = l.requests.Close()
 	_, _ = io.Copy(io.Discard, l.reader)
 }

@@ -101,8 +101,8 @@ func (m *Meter) Begin() {
 	m.exceeded.Store(false)
 }
 
-// Allocated adds bytes that the child has allocated for the attempt.
-func (m *Meter) Allocated(bytes int64) { m.allocated += bytes }
+// AddAllocated adds bytes that the child has allocated for the attempt.
+func (m *Meter) AddAllocated(bytes int64) { m.allocated += bytes }
 
 // AllocatedBytes returns the sum of the calls of Allocated for the attempt.
 func (m *Meter) AllocatedBytes() int64 { return m.allocated }
@@ -110,10 +110,10 @@ func (m *Meter) AllocatedBytes() int64 { return m.allocated }
 // Resident estimates the resident memory of an idle child.
 func (m *Meter) Resident() int64 { return m.resetPeakBytes + m.unmeasured }
 
-// Lend records that the worker has filled the first bytes of the memory that it shares with only
+// RecordShared records that the worker has filled the first bytes of the memory that it shares with only
 // this child. The kernel counts them among the pages of files, although only the end of the child
 // frees them.
-func (m *Meter) Lend(bytes int64) { m.sharedBytes.Store(max(m.sharedBytes.Load(), bytes)) }
+func (m *Meter) RecordShared(bytes int64) { m.sharedBytes.Store(max(m.sharedBytes.Load(), bytes)) }
 
 // Private measures the memory that the child shares with no other child. It is safe for concurrent
 // use.

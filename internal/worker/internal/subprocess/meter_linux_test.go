@@ -31,7 +31,7 @@ func TestAttemptWithoutALimitExceedsNone(t *testing.T) {
 func TestLentMemoryIsPrivate(t *testing.T) {
 	m := NewMeter(nil) // a child without any other memory
 	for _, bytes := range []int64{100, 300, 200} {
-		m.Lend(bytes)
+		m.RecordShared(bytes)
 	}
 	if m.Private() != 300 || m.IdlePrivate() != 300 {
 		t.Errorf("%d bytes, and %d while the child is idle", m.Private(), m.IdlePrivate())

@@ -357,8 +357,8 @@ func (o *Output) Annotate(line string) {
 	}
 }
 
-// Observed calls f under the lock, after Observe has got all that the child has written.
-func (o *Output) Observed(f func()) {
+// AfterObserved calls f under the lock, after Observe has got all that the child has written.
+func (o *Output) AfterObserved(f func()) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.drain()

@@ -31,8 +31,8 @@ type output struct {
 	stamp stamp
 }
 
-// Collection has the options of Collect.
-type Collection struct {
+// CollectOptions has the options of Collect.
+type CollectOptions struct {
 	Large bool // the files can have more than bundle.MaxSmallBytes
 	Ended bool // the call has no process any more, so its files need no copy
 	Named bool // the report gets Outcome.FileNames and FileEntries
@@ -48,7 +48,7 @@ type Collection struct {
 
 // Collect adds the files that the call has created or changed to its report. The folder is free
 // afterwards. The report must then reach agent.Agent.Finish, or the caller must call its Release.
-func (f *Folder) Collect(ctx context.Context, report *attempts.Report, options Collection) error {
+func (f *Folder) Collect(ctx context.Context, report *attempts.Report, options CollectOptions) error {
 	c := collector{Folder: f, ctx: ctx, callEnded: options.Ended, skipsSpecial: options.SkipsSpecial, index: bundle.Index{Small: !options.Large}}
 	if err := c.list(); err != nil {
 		return err

@@ -85,7 +85,7 @@ func TestFullDiskPassesOnlyWhileOthersHoldSpace(t *testing.T) {
 	f = r.prepared(Contents{})
 	tree{"large": strings.Repeat("x", 2*maxInMemoryBytes)}.write(t, f.Path())
 	var report attempts.Report
-	must(t, f.Collect(t.Context(), &report, Collection{}))
+	must(t, f.Collect(t.Context(), &report, CollectOptions{}))
 	f.Remove()
 	expect(nil, true)
 	report.Release()

@@ -189,7 +189,7 @@ func TestCollectTakesWhatTheCallHasCreatedOrChanged(t *testing.T) {
 	f := r.prepared(Contents{Shared: r.bundle(tree{"s/same": "1", "s/changed": "2", "s/empty/": ""}), Links: map[string]string{"data": tree{"g": ""}.write(t, t.TempDir())},
 		Input: r.bundle(tree{"same": "3", "secret": "44", "rewritten": "5", "moved": "6", "gone/f": "7", "linked": "8", "mode": "9"})})
 	var report attempts.Report
-	must(t, f.Collect(t.Context(), &report, Collection{}))
+	must(t, f.Collect(t.Context(), &report, CollectOptions{}))
 	if report.Files != nil {
 		t.Fatalf("outputs before the call: %q", outputs(t, report))
 	}
@@ -200,7 +200,7 @@ func TestCollectTakesWhatTheCallHasCreatedOrChanged(t *testing.T) {
 	must(t, rewriteSecretly(at("secret")), os.Rename(at("moved"), at("to")), os.Remove(at("gone/f")), os.Link(at("linked"), at("link")),
 		os.Chmod(at("mode"), 0o700), os.Chmod(at("a.b"), 0), os.Chmod(at("a/b"), 0o300), os.Chmod(at("a"), 0))
 	maps.Copy(want, tree{"secret": "!4", "to": "6", "link": "8", "mode*": "9"})
-	must(t, f.Collect(t.Context(), &report, Collection{}))
+	must(t, f.Collect(t.Context(), &report, CollectOptions{}))
 	f.Remove()
 	expectTree(t, r.folders, tree{})
 	if got := outputs(t, report); !maps.Equal(got, want) {
@@ -238,7 +238,7 @@ func TestCollectRefuses(t *testing.T) {
 	} {
 		f := r.prepared(Contents{})
 		must(t, call(f.Path()))
-		expectTaskError(t, f.Collect(t.Context(), &attempts.Report{}, Collection{}), false, want)
+		expectTaskError(t, f.Collect(t.Context(), &attempts.Report{}, CollectOptions{}), false, want)
 		f.Release()
 		expectTree(t, r.prepared(Contents{}).Path(), tree{})
 	}

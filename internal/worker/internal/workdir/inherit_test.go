@@ -21,7 +21,7 @@ func TestCommonFilesArriveOnce(t *testing.T) {
 	expectTree(t, second.Path(), index)
 	must(t, os.WriteFile(first.Path()+"/index/a", []byte("changed"), 0o666), os.Remove(first.Path()+"/empty"))
 	var report attempts.Report
-	must(t, first.Collect(t.Context(), &report, Collection{}))
+	must(t, first.Collect(t.Context(), &report, CollectOptions{}))
 	if files := outputs(t, report); len(files) != 1 || files["index/a"] != "changed" {
 		t.Errorf("the call has created %v", files)
 	}

@@ -37,7 +37,7 @@ func TestSpoolHasTheBundleWithoutCopiesOfLargeFiles(t *testing.T) {
 		var want bytes.Buffer
 		_, err = list.WriteTo(&want)
 		var report attempts.Report
-		must(t, err, f.Collect(t.Context(), &report, Collection{Ended: ended}))
+		must(t, err, f.Collect(t.Context(), &report, CollectOptions{Ended: ended}))
 		f.Remove()
 
 		all, _, size := report.Files.Outer()
@@ -58,7 +58,7 @@ func TestSpoolNoticesALateWrite(t *testing.T) {
 	f := newRig(t, Config{}).prepared(Contents{})
 	path := tree{"a": strings.Repeat("x", minLinkedBytes)}.write(t, f.Path()) + "/a"
 	var report attempts.Report
-	must(t, os.Chtimes(path, backdatedNow(), backdatedNow()), f.Collect(t.Context(), &report, Collection{Ended: true}))
+	must(t, os.Chtimes(path, backdatedNow(), backdatedNow()), f.Collect(t.Context(), &report, CollectOptions{Ended: true}))
 	defer report.Release()
 	must(t, os.WriteFile(path, make([]byte, minLinkedBytes), 0o600))
 	if _, err := io.Copy(io.Discard, report.Files); err == nil || !strings.Contains(err.Error(), "has changed") {
@@ -70,7 +70,7 @@ func TestCollectUpToTheLargeLimit(t *testing.T) {
 	r := newRig(t, Config{})
 	f := r.prepared(Contents{})
 	path := tree{"huge": ""}.write(t, f.Path()) + "/huge"
-	how := Collection{Large: true, Ended: true}
+	how := CollectOptions{Large: true, Ended: true}
 	var report attempts.Report
 	must(t, os.Truncate(path, 16<<30), f.Collect(t.Context(), &report, how))
 	files, err := bundle.NewReader(report.Files)

@@ -204,7 +204,7 @@ func (j *Job) recordContinuedTasks(ctx context.Context) error {
 			return err
 		}
 		if isRunning := task.State == "running"; isRunning || task.State == record.Succeeded {
-			j.visit.RecordUse(task, isRunning)
+			j.visit.RecordFilesInUse(task, isRunning)
 		}
 	}
 	return nil

@@ -116,7 +116,7 @@ func (j *Job) RemoveMarks(ctx context.Context) {
 	if j.here == nil {
 		return
 	}
-	marks := here.Beside(j.here.Mark.Path)
+	marks := here.MarksBeside(j.here.Mark.Path)
 	i := slices.IndexFunc(marks, func(m here.Mark) bool { return m.Path == j.here.Mark.Path })
 	if i < 0 {
 		return

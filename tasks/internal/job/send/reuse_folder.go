@@ -168,7 +168,7 @@ func (j *Job) doubtAppending(job record.Job) {
 	if !runsAgain && !lacksHistory {
 		return
 	}
-	if path := j.finder.Extended(job.Job, lacksHistory); path != "" {
+	if path := j.finder.GrowingCommonFile(job.Job, lacksHistory); path != "" {
 		j.folderDoubts = append(j.folderDoubts, fmt.Sprintf("warning: %.200q can have the output of an input twice, because this job adds to "+
 			"its old content; to rebuild the file, remove it and repeat the command", path))
 	}

@@ -159,7 +159,7 @@ func (a *actions) showStatus(status *tasks.Status) {
 	}
 	if r := status.Retention; r.Shortened() {
 		fmt.Fprintf(a.io.Out, "limits shorten the retention of %s: succeeded tasks stay for %s, results of jobs for %s, failed tasks for %s\n",
-			problem.Stay(r.Usual), problem.Stay(r.Tasks), problem.Stay(r.Jobs), problem.Stay(r.Failed))
+			problem.FormatRetention(r.Usual), problem.FormatRetention(r.Tasks), problem.FormatRetention(r.Jobs), problem.FormatRetention(r.Failed))
 	}
 	if status.Level < api.FloorLevel {
 		fmt.Fprintf(a.io.Out, "this version of farm needs level %d for all other work: upgrade the nodes, or use the farm command of their release\n", api.FloorLevel)

@@ -162,7 +162,7 @@ func (a *actions) reportMapError(ctx context.Context, conn *connect.Connection, 
 	if ctx.Err() != nil || errors.Is(err, cmdline.ErrSilent) {
 		return err
 	}
-	return work.TaskEnd(a.io, src, nil, err, "")
+	return work.ShowValueOrFailure(a.io, src, nil, err, "")
 }
 
 // showFold prints the value of the last fold task, or the whole task as JSON.

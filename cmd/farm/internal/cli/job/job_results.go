@@ -158,7 +158,7 @@ func (a *actions) runJobResults(ctx context.Context, conn *connect.Connection, i
 				return fmt.Errorf("%w (%w)", cmdline.ErrSilent, err)
 			}
 		}
-		return work.TaskEnd(a.io, work.Source{Name: "program"}, nil, err, "")
+		return work.ShowValueOrFailure(a.io, work.Source{Name: "program"}, nil, err, "")
 	}
 	a.warnOfChangedFile(ctx, conn, id)
 	if opts.outDir != "" {

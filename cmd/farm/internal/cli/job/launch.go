@@ -169,7 +169,7 @@ func (a *actions) connectFor(ctx context.Context, opts *jobOptions) (*connect.Co
 // inputs that come from the farm.
 func (a *actions) checkAtFarm(ctx context.Context, conn *connect.Connection, opts *jobOptions, src work.Source, in *datafile.Inputs) (err error) {
 	if src.ImportsNamespaces() {
-		err = work.TaskEnd(a.io, src, nil, src.CheckIn(ctx, conn, ""), "")
+		err = work.ShowValueOrFailure(a.io, src, nil, src.CheckIn(ctx, conn, ""), "")
 	}
 	if err == nil {
 		err = a.checkStage(ctx, conn, opts, in)

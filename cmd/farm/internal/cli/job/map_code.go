@@ -72,14 +72,14 @@ func (a *actions) readCell(opts *mapOptions, foldCall string) (work.Source, []*a
 		return src, nil, err
 	}
 	src.Engine = opts.Engine
-	report, err := src.CheckProgram(opts.Call, foldCall)
+	report, err := src.CheckJobCell(opts.Call, foldCall)
 	// The signature is nil if its types come from imported namespaces. The inputs then keep the
 	// types that they have in their file.
 	if report.Signature != nil {
 		opts.signature = report.Signature
 		opts.inputs.Type = records.Parameters(report.Signature)
 	}
-	return src, report.Warnings, work.TaskEnd(a.io, src, nil, err, "")
+	return src, report.Warnings, work.ShowValueOrFailure(a.io, src, nil, err, "")
 }
 
 // readFolder reads the package of a program, and sets the type of the inputs.
@@ -118,7 +118,7 @@ func (a *actions) loadFolder(ctx context.Context, opts *mapOptions) (work.Source
 	findings := jobcode.OfResults(opts.Call, sig, opts.FoldCall != "")
 	changesVariables, err := opts.folder.CheckVariables(ctx, opts.Call)
 	if err != nil {
-		return fold, work.BuildFailed(a.io, err)
+		return fold, work.ReportBuildError(a.io, err)
 	}
 	if changesVariables != nil {
 		findings = append(findings, changesVariables)

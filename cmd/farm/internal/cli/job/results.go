@@ -73,11 +73,11 @@ type resultFile struct {
 
 	stdoutBuffer *lineBuffer // buffers standard output; can be nil
 
-	file            *tablefile.Output // nil if the results go to standard output or nowhere
-	table           *records.Table    // nil if the results are lines
-	withInputsTable *records.Beside   // with --with-inputs: collects the rows of the table until the end
-	zeros           *records.Zeros    // restores the zeros that omitempty has dropped; nil without a table
-	schema          *records.Schema   // of the results in a table; can be nil
+	file            *tablefile.Output    // nil if the results go to standard output or nowhere
+	table           *records.Table       // nil if the results are lines
+	withInputsTable *records.ResultTable // with --with-inputs: collects the rows of the table until the end
+	zeros           *records.Zeros       // restores the zeros that omitempty has dropped; nil without a table
+	schema          *records.Schema      // of the results in a table; can be nil
 
 	sideEvents sideEvents
 
@@ -148,7 +148,7 @@ func (r *resultFile) openTable() (err error) {
 	r.zeros = records.NewZeros(r.format)
 	r.schema = resultSchema
 	if r.withInputs {
-		if r.withInputsTable, err = records.NewBeside(); err != nil {
+		if r.withInputsTable, err = records.NewResultTable(); err != nil {
 			return err
 		}
 		return r.withInputsTable.Declare(inputSchema, resultSchema, r.format)

@@ -26,8 +26,8 @@ func (a *actions) loadFold(opts *runOptions) (work.Source, error) {
 	if err != nil {
 		return src, err
 	}
-	if _, err := src.CheckProgram("", opts.FoldCall); err != nil {
-		return src, work.TaskEnd(a.io, src, nil, err, "")
+	if _, err := src.CheckJobCell("", opts.FoldCall); err != nil {
+		return src, work.ShowValueOrFailure(a.io, src, nil, err, "")
 	}
 	opts.Source = src.Text
 	return src, nil

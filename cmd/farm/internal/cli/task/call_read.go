@@ -125,5 +125,5 @@ func (a *actions) showRead(info *tasks.Info, err error, prefix string, asJSON bo
 	if info.StdoutCut || info.StderrCut {
 		a.io.Message("%sa read returns only the beginning of long output", prefix)
 	}
-	return work.TaskEnd(a.io, work.Source{Name: string(kinds.Program)}, info, err, prefix)
+	return work.ShowValueOrFailure(a.io, work.Source{Name: string(kinds.Program)}, info, err, prefix)
 }

@@ -107,7 +107,7 @@ func (a *actions) execOne(ctx context.Context, conn *connect.Connection, src wor
 			if _, showErr := conn.Namespace(t.Namespace).Show(ctx); errors.Is(showErr, tasks.ErrNotFound) {
 				a.io.Message("namespace %s is new, so it has no variables yet", t.Namespace)
 			}
-			return work.TaskEnd(a.io, src, nil, err, "")
+			return work.ShowValueOrFailure(a.io, src, nil, err, "")
 		}
 		if err := a.warnOfLoop(ctx, conn, t.ID, t.Namespace); err != nil {
 			return err

@@ -32,7 +32,7 @@ func (s *stepOutput) runLoop(ctx context.Context, selected, resumed *tasks.View,
 	if isCell := t.Source != "" && t.Call == ""; isCell {
 		first := selected.Names()[0]
 		if err := s.src.CheckIn(ctx, s.conn, first); err != nil && !assist.IsLoopSkipped(ctx, s.conn.Client, first, t.ID, resumed != nil) {
-			return work.TaskEnd(s.io, s.src, nil, err, "")
+			return work.ShowValueOrFailure(s.io, s.src, nil, err, "")
 		}
 	}
 	var news view.LoopNews

@@ -178,7 +178,7 @@ func (a *actions) submitLoaded(ctx context.Context, conn *connect.Connection, sr
 	if usesNamespaces && !startsLater && o.Kind() == kinds.Cell {
 		// A cell whose ID has already run is skipped, so it need not compile any more.
 		if err := src.CheckIn(ctx, conn, t.Namespace); err != nil && !assist.IsSkipped(ctx, conn.Client, t.Namespace, t.ID) {
-			return work.TaskEnd(a.io, src, nil, err, "")
+			return work.ShowValueOrFailure(a.io, src, nil, err, "")
 		}
 	}
 	if o.detach {

@@ -63,7 +63,7 @@ func readFolder(ctx context.Context, streams *console.Streams, dir string, o tas
 	defer showActivity(streams, "reading "+dir)()
 	p, err := gobuild.Load(ctx, dir, gobuild.Options{Tags: o.Tags})
 	if err != nil {
-		return nil, BuildFailed(streams, err)
+		return nil, ReportBuildError(streams, err)
 	}
 	if err := check(p); err != nil {
 		return nil, usage.Errorf("%v", err)
@@ -75,7 +75,7 @@ func readFolder(ctx context.Context, streams *console.Streams, dir string, o tas
 func (f *Folder) Build(ctx context.Context, streams *console.Streams, conn *connect.Connection) (*tasks.Program, error) {
 	defer showActivity(streams, "building "+f.Dir)()
 	p, err := conn.Build(gobuild.WithLoaded(ctx, f.Package), f.Dir, f.options)
-	return p, BuildFailed(streams, err)
+	return p, ReportBuildError(streams, err)
 }
 
 // slowStep is the time after which reading or building a program gets a message, if there is no
@@ -101,9 +101,9 @@ func showActivity(streams *console.Streams, activity string) (end func()) {
 	return streams.Progress(func() string { return fmt.Sprintf("%s  %v", activity, time.Since(begun).Round(time.Second)) }).End
 }
 
-// BuildFailed prints the errors of the go command as they are, so that editors can open their
+// ReportBuildError prints the errors of the go command as they are, so that editors can open their
 // positions. It returns other errors, and nil, unchanged.
-func BuildFailed(streams *console.Streams, err error) error {
+func ReportBuildError(streams *console.Streams, err error) error {
 	compile, ok := errors.AsType[*gobuild.CompileError](err)
 	if !ok {
 		return err

@@ -28,7 +28,7 @@ func (f *Folder) Signature(ctx context.Context, streams *console.Streams, call s
 // compiler's messages unchanged, and turns other errors into usage errors.
 func reportSourceError(ctx context.Context, streams *console.Streams, err error) error {
 	if _, isCompileError := errors.AsType[*gobuild.CompileError](err); isCompileError || err == nil || ctx.Err() != nil {
-		return BuildFailed(streams, err)
+		return ReportBuildError(streams, err)
 	}
 	return usage.Errorf("%v", err)
 }

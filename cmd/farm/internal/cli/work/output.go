@@ -34,7 +34,7 @@ func Follow(ctx context.Context, streams *console.Streams, conn *connect.Connect
 func ShowOutcome(streams *console.Streams, src Source, info *tasks.Info, asJSON bool, prefix string) error {
 	err := info.Err()
 	if !asJSON {
-		return TaskEnd(streams, src, info, err, prefix)
+		return ShowValueOrFailure(streams, src, info, err, prefix)
 	}
 	if printErr := streams.PrintJSON(view.Task(info)); printErr != nil {
 		return printErr
@@ -45,9 +45,9 @@ func ShowOutcome(streams *console.Streams, src Source, info *tasks.Info, asJSON 
 	return fmt.Errorf("%w (%w)", cmdline.ErrSilent, err)
 }
 
-// TaskEnd shows the value of a task, or its failure if err is a *tasks.TaskError. It marks that
+// ShowValueOrFailure shows the value of a task, or its failure if err is a *tasks.TaskError. It marks that
 // error with cmdline.ErrSilent, and returns other errors unchanged. info may be nil.
-func TaskEnd(streams *console.Streams, src Source, info *tasks.Info, err error, prefix string) error {
+func ShowValueOrFailure(streams *console.Streams, src Source, info *tasks.Info, err error, prefix string) error {
 	var failure *tasks.TaskError
 	if errors.As(err, &failure) {
 		PrintFailure(streams, src, failure, prefix)

@@ -121,10 +121,10 @@ func (s Source) CheckIn(ctx context.Context, conn *connect.Connection, ns string
 	return assist.CheckIn(ctx, conn.Client, ns, s.Engine, s.Text)
 }
 
-// CheckProgram checks the cell of a job before anything is submitted. It must declare the functions
+// CheckJobCell checks the cell of a job before anything is submitted. It must declare the functions
 // call and fold, unless their names are empty. The error is the refusal in the words of the
 // command.
-func (s Source) CheckProgram(call, fold string) (jobcode.Report, error) {
+func (s Source) CheckJobCell(call, fold string) (jobcode.Report, error) {
 	request := &api.CheckCode{Source: s.Text, Engine: s.Engine, Call: call, FoldCall: fold}
 	if call != "" { // the calls are private tasks, whereas a fold can have an existing namespace
 		request.Engine = assist.EngineIn(nil, s.Engine)

@@ -262,7 +262,7 @@ func (o *TaskOptions) loadCell(streams *console.Streams) (src Source, err error)
 	src.Engine, t.Source = t.Engine, src.Text
 	if t.Namespace == "" {
 		refusal := assist.Check(nil, assist.EngineIn(nil, src.Engine), src.Text)
-		err = TaskEnd(streams, src, nil, refusal, "")
+		err = ShowValueOrFailure(streams, src, nil, refusal, "")
 	}
 	return src, err
 }
