@@ -66,7 +66,7 @@
 //   - A rule is the function that applies one command, such as openJob for OpenJob.
 //   - A name that ends in Allowed, or begins with check, permits or covers, is a check. It returns
 //     a [record.Result] with the code OK, or the refusal.
-//   - A method of a component that begins with Follow tells that component about an event.
+//   - A method of a component that begins with On, Before or After tells it about an event.
 //
 // # Three ways through the code
 //

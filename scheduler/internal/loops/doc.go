@@ -56,9 +56,9 @@
 //	store             Store.Stage, Store.TakeStaged, Store.CloseInterval
 //	lose an interval  Store.LoseStoreInterval, Step.BeginDiscard, Store.EndDiscard
 //
-// A method whose name begins with Follow is an event handler: the scheduler calls it at the event
-// in its name. [Store.Settle] writes the changed steps. The packages retention and receipts read
-// steps too, and receipts can rebuild a step that the farm has forgotten.
+// A method whose name begins with On, Before or After is an event handler: the scheduler calls it at
+// the event in its name. [Store.Settle] writes the changed steps. The packages retention and
+// receipts read steps too, and receipts can rebuild a step that the farm has forgotten.
 //
 // # Records
 //

@@ -302,7 +302,7 @@ func hasSource(body []byte) (found bool) {
 // are ordinary while a member has such a task.
 //
 // Below the level RequestedStores, a few tasks enter a namespace queue in other ways, for example
-// folds. State.endIntervalFor then gives up the store interval, so such a task costs time but
+// folds. State.endStoreIntervalFor then gives up the interval, so such a task costs time but
 // changes no result.
 
 // AwaitsStore reports whether a task must wait for the store of another loop.

@@ -338,7 +338,7 @@ func (g *GroupGate) BeforeChange(ns *record.Namespace, task *record.Task, delta 
 	g.steps.Changed(loop, loop.Active)
 }
 
-// BeforeRemoval is FollowChange for a task that is about to remove a namespace.
+// BeforeRemoval is BeforeChange for a task that is about to remove a namespace.
 func (g *GroupGate) BeforeRemoval(ns *record.Namespace, task *record.Task, at record.Moment) {
 	if g.steps.steeredByMember[ns.Name] != nil {
 		g.BeforeChange(ns, task, g.namespaces.RemovalOf(ns), at)

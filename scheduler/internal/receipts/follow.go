@@ -14,9 +14,9 @@ import (
 // or loop with a chosen ID, leaves a receipt in the ledger of each namespace that it changes. The
 // receipt grows with the commit of a task, in these calls of the scheduler:
 //
-//	FollowChange   begins the receipt, and records the names that the task changes
+//	BeforeChange      begins the receipt, and records the names that the task changes
 //	AttributeSubtask  notes the messages of the task, whose effects belong to the same command
-//	RecordSuccess  stores the receipt with the result
+//	RecordSuccess     stores the receipt with the result
 //
 // All three run in the same command of the log, so no crash separates an effect from its receipt.
 // An effect that no receipt can show, such as a sent mail, marks its command as escaped
