@@ -45,8 +45,7 @@ type scenario struct {
 
 // acceptAnyAttempt lets a report pass if any attempt of its task is running.
 var acceptAnyAttempt = edit{"scheduler/report.go",
-	"t.State != record.Running || t.Attempt != c.Attempt || t.Worker != c.Worker || t.Incarnation != c.Incarnation {",
-	"t.State != record.Running {"}
+	"task.Attempt == report.Attempt && task.Worker == report.Worker && task.Incarnation == report.Incarnation", "true"}
 
 var promises = []promise{
 	{"durable", []mutation{
@@ -59,40 +58,40 @@ var promises = []promise{
 			{"internal/chunk/chunkdir/chunkdir.go", "f.Sync(), f.Close())", "f.Close())"},
 		}},
 		{"hasty-drain", "a worker that drains drops the finished rounds of a loop", test{"replica/internal/sim", "TestPlannedEndsCostNoFinishedRound"}, []edit{
-			{"internal/agent/attempts/drain.go", "return a.workingCopy > 0 && !t.DropsWorkingCopies", "return false"},
+			{"internal/agent/attempts/drain.go", "return a.earlierTasks > 0 && !t.DropsWorkingCopies", "return false"},
 		}},
 		{"stale-failure", "a loop that has failed shows its last store", test{"replica/internal/sim", "TestFailureShowsTheRoundBefore"}, []edit{
-			{"scheduler/internal/loops/loss.go", "c.last, c.failedAttempts = x.Round-1, 0", "c.last, c.failedAttempts = x.Done, 0"},
+			{"scheduler/internal/loops/loss.go", "plan.targetRound, plan.misses = s.Round-1, 0", "plan.targetRound, plan.misses = s.Done, 0"},
 		}},
 		{"early-ack", "farm acknowledges a task before its commit", scenario{name: "partitions", report: "durable"}, []edit{
-			{"replica/internal/service/submit.go", "\t\treturn\n\t}\n\tn.store.Propose(c.Request(cmd), func(r record.Result, err error) {\n",
-				"\t\treturn\n\t}\n\tn.answerTask(c, &api.Task{Id: s.Id, Namespace: s.Namespace, State: record.Queued.String()})\n" +
-					"\tn.store.Propose(c.Request(cmd), func(r record.Result, err error) {\n\t\tif true {\n\t\t\treturn\n\t\t}\n"},
+			{"replica/internal/service/submit.go", "\t\treturn\n\t}\n\ts.store.Propose(call.Request(cmd), func(result record.Result, err error) {\n",
+				"\t\treturn\n\t}\n\ts.answerTask(call, &api.Task{Id: req.Id, Namespace: req.Namespace, State: record.Queued.String()})\n" +
+					"\ts.store.Propose(call.Request(cmd), func(result record.Result, err error) {\n\t\tif true {\n\t\t\treturn\n\t\t}\n"},
 		}},
 	}},
 	{"exactly once inside farm", []mutation{
 		{"fence", "farm accepts the report of a replaced attempt", simulation{tasks, "fence"}, []edit{acceptAnyAttempt}},
 		{"split-store", "each member of a loop commits its own store", simulation{steps, "stretch"}, []edit{
-			{"scheduler/round.go", "s.retention.Observer.Reported(t, c)",
-				"for i, name := range x.Group {\nif name == t.Namespace {\n" +
-					"s.steps.TakeStaged(x, i, s.blobs.Chunks, func(c *record.Delta) { s.change(s.namespaces.Get(name), t, c) })\n}\n}"},
+			{"scheduler/round.go", "s.retention.Observer.Reported(task, report)",
+				"for i, name := range step.Group {\nif name == task.Namespace {\n" +
+					"s.steps.TakeStaged(step, i, s.blobs.Chunks, func(c *record.Delta) { s.applyDelta(s.namespaces.Get(name), task, c) })\n}\n}"},
 		}},
 		{"early-effect", "a timer begins before the store of its round", test{"replica/internal/sim", "TestEffectsRepeatNoCall"}, []edit{
 			{"scheduler/internal/loops/commit.go", "return at.Level >= since.DefaultStoreIntervals && (followsOthers", "return at.Level < since.OrderedFolds && (followsOthers"},
 		}},
 		{"zombie", "a replaced attempt goes on, and its changes commit", scenario{name: "zombies", report: "exactly once"}, []edit{
 			acceptAnyAttempt,
-			{"scheduler/report.go", "n.Tasks[0] != t || n.Epoch != c.Epoch || n.Version != c.BaseVersion)", "n.Tasks[0] != t)"},
-			{"replica/internal/leases/leases.go", `x.revoke(a.Task, a.Number, "")`, "_ = a"},
+			{"scheduler/report.go", " || ns.Epoch != report.Epoch || ns.Version != report.BaseVersion)", ")"},
+			{"replica/internal/leases/leases.go", `s.revoke(attempt.Task, attempt.Number, "")`, "_ = attempt"},
 		}},
 	}},
 	{"transactional", []mutation{
 		{"half-commit", "a transaction commits only its first write", simulation{tasks, "money|serial"}, []edit{
-			{"scheduler/transaction.go", "!w.Delta.Empty() {", "i == 0 {"},
+			{"scheduler/transaction.go", "!write.Delta.Empty() {", "i == 0 {"},
 		}},
 		{"failed-submits", "farm accepts the submissions of a failed attempt", simulation{tasks, "once|durable"}, []edit{
-			{"scheduler/report.go", "f := record.DecodeFailure(c.Cause)",
-				"for _, x := range c.Submits {\nif s.Task(x.ID) == nil {\ns.createTask(x, t, t.By)\n}\n}\nf := record.DecodeFailure(c.Cause)"},
+			{"scheduler/report.go", "failure := record.DecodeFailure(report.Cause)",
+				"for _, x := range report.Submits {\nif s.Task(x.ID) == nil {\ns.createTask(x, task, task.By)\n}\n}\nfailure := record.DecodeFailure(report.Cause)"},
 		}},
 		{"failed-write", "the writes of a failed cell stay in memory", test{"internal/value/track", "TestGeneratedHistories"}, []edit{
 			{"internal/value/track/tracker.go", "if len(r.patch) > 0 ||", "if false ||"},
@@ -106,7 +105,7 @@ var promises = []promise{
 			{"scheduler/internal/namespaces/content_version.go", "first != nil && first != t {", "first != nil && false {"},
 		}},
 		{"busy-slot", "the slot of a namespace does not become free", simulation{tasks, "slots"}, []edit{
-			{"scheduler/report.go", "shared = n.Running > 0", "shared = true"},
+			{"scheduler/report.go", "shared = ns.Running > 0", "shared = true"},
 		}},
 	}},
 	{"faithful restore", []mutation{
@@ -114,10 +113,10 @@ var promises = []promise{
 			{"internal/value/codec/region.go", "!r.isInner &&", ""},
 		}},
 		{"missed-write", "a write to a large object is not stored", test{"internal/value/track", "TestGeneratedHistories"}, []edit{
-			{"internal/value/track/patcher.go", "h.take() != x.sum", "h.take() != x.sum && false"},
+			{"internal/value/track/patcher.go", "h.takeSum() != pc.sum", "h.takeSum() != pc.sum && false"},
 		}},
 		{"removed-item", "a worker keeps an item that was removed elsewhere", simulation{tasks, "once|serial"}, []edit{
-			{"replica/internal/leases/leases.go", " && have >= n.Cleared", ""},
+			{"replica/internal/leases/assign.go", " && copyVersion >= ns.Cleared", ""},
 		}},
 	}},
 	{"linearizable reads", []mutation{
@@ -128,7 +127,7 @@ var promises = []promise{
 			{"replica/internal/consensus/busy.go", "req.Term != in.term()", "req.Term > in.term()"},
 		}},
 		{"stale-read", "a node reads without a check that it still leads", scenario{name: "pauses", report: "linearizable", minutes: 1}, []edit{
-			{"replica/internal/route/router.go", "if err := n.store.Log.ReadBarrier(ctx); err != nil {", "if err := ctx.Err(); err != nil {"},
+			{"replica/internal/route/router.go", "if err := r.store.Log.ReadBarrier(ctx); err != nil {", "if err := ctx.Err(); err != nil {"},
 		}},
 	}},
 	{"deterministic", []mutation{
@@ -146,7 +145,7 @@ var promises = []promise{
 	}},
 	{"repeatable requests", []mutation{
 		{"second-task", "a repeated request runs again after its task has ended", simulation{tasks, "durable|once"}, []edit{
-			{"scheduler/submit.go", "if t := existing; t != nil {", "if t := existing; t != nil && !t.State.Final() {"},
+			{"scheduler/submit.go", "if existing != nil {", "if existing != nil && !existing.State.Final() {"},
 		}},
 		{"no-conflict", "the ID of other work is no conflict", test{"scheduler", "TestSubmitExistingID"}, []edit{
 			{"scheduler/subtask.go", "if !same {", "if !same && false {"},
@@ -157,7 +156,7 @@ var promises = []promise{
 			{"scheduler/memory_backlog.go", "return isLarge", "return false && isLarge"},
 		}},
 		{"endless-body", "the body of a task has no limit", test{"scheduler", "TestSubmitLimits"}, []edit{
-			{"scheduler/submit.go", "case len(c.Body) > record.MaxBodyBytes:", "case false:"},
+			{"scheduler/submit.go", "case len(cmd.Body) > record.MaxBodyBytes:", "case false:"},
 		}},
 		{"leaked-result", "the large result of a removed task is never deleted", simulation{tasks, "chunks"}, []edit{
 			{"scheduler/internal/retention/expire.go", "r.blobs.Chunks.Unpin(t.LargeResult)", ""},
@@ -173,13 +172,13 @@ var promises = []promise{
 	}},
 	{"never wrong", []mutation{
 		{"short-fold", "a fold lacks the results of retried tasks", simulation{tasks, "job"}, []edit{
-			{"scheduler/job_fold.go", "\tcase j.Fold == \"\":", "\tcase j.Fold == \"\" || t.Attempt > 1:"},
+			{"scheduler/job_fold.go", "\tcase job.Fold == \"\":", "\tcase job.Fold == \"\" || task.Attempt > 1:"},
 		}},
 		{"placed-messages", "the placement of a loop changes the order of its messages", simulation{steps, "stretch"}, []edit{
 			{"internal/agent/attempts/fastpath_superstep.go", "cmp.Compare(a[0].From, b[0].From)", "0"},
 		}},
 		{"stale-product", "a stage reuses a result although its earlier product has changed", simulation{pipelines, "stage"}, []edit{
-			{"scheduler/internal/active/pipeline_inputs.go", "found.Sum = x.HashAfter(found.Sum)", "_ = x.HashAfter(found.Sum)"},
+			{"scheduler/internal/active/pipeline_inputs.go", "found.Sum = product.HashAfter(found.Sum)", "_ = product.HashAfter(found.Sum)"},
 		}},
 		{"partial-total", "a stage over all inputs runs after a job that has failed", simulation{pipelines, "stage"}, []edit{
 			{"scheduler/internal/active/pipeline_inputs.go", "case !earlier.HasSucceeded():", "case earlier.Cancelled:"},
@@ -212,7 +211,7 @@ var promises = []promise{
 			{"scheduler/record/job_retry.go", "j.Sealed, j.Resuming = !j.LacksEnd(), true", "j.Sealed, j.Resuming = true, true"},
 		}},
 		{"interrupted-step", "a step stays incomplete after an interruption of its client", test{"scheduler", "TestInterruptedStepRunsItsCancelledPartsAgain"}, []edit{
-			{"scheduler/step_open.go", "\t\ts.removeInterruptedPart(x, position)\n", ""},
+			{"scheduler/step_open.go", "\t\ts.removeInterruptedPart(step, position)\n", ""},
 		}},
 	}},
 	{"kept as long as promised", []mutation{
