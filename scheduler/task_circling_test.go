@@ -28,7 +28,7 @@ func (s *scene) stopWorker(after int64, drains bool) {
 func (s *scene) wantCircling(id string, want bool) {
 	s.t.Helper()
 	t := s.state.Task(id)
-	if t.IsOftenCutShort() != want || t.Failures+t.Losses > 0 || want && !strings.Contains(t.Causes[len(t.Causes)-1], ": returned: workers keep ") {
+	if t.IsOftenCutShort() != want || t.Failures+t.Losses > 0 || (want && !strings.Contains(t.Causes[len(t.Causes)-1], ": returned: workers keep ")) {
 		s.t.Fatalf("task %s is circling: %v, want %v: %+v", id, t.IsOftenCutShort(), want, t)
 	}
 }

@@ -203,17 +203,17 @@ func (l *Loop) readHistory(record *api.Step) {
 
 // roundWarning returns the text for a warning in a loop's history.
 func roundWarning(id string, entry *api.LoopEntry) string {
-	message := strings.TrimPrefix(text.Valid(string(entry.Text)), "warning: ")
+	subject := strings.TrimPrefix(text.Valid(string(entry.Text)), "warning: ")
 	isDiscarded := entry.Kind == "discarded" || entry.Kind == "discarded-by-message"
 	switch {
 	case entry.Kind == "more":
 		return fmt.Sprintf(`warning: loop %s has further warnings from round %d on; "farm logs %[1]s" has the printed ones`, id, entry.Round)
-	case isDiscarded && strings.HasPrefix(message, bundle.InHome):
-		message = fmt.Sprintf("farm has discarded the files in the private HOME, such as %q; it keeps only files in the current folder", message)
+	case isDiscarded && strings.HasPrefix(subject, bundle.InHome):
+		subject = fmt.Sprintf("farm has discarded the files in the private HOME, such as %q; it keeps only files in the current folder", subject)
 	case entry.Kind == "discarded":
-		message = fmt.Sprintf("farm has discarded the created files, such as %q; to get them, start the loop with --out-dir or --keep-files (KeepFiles)", message)
+		subject = fmt.Sprintf("farm has discarded the created files, such as %q; to get them, start the loop with --out-dir or --keep-files (KeepFiles)", subject)
 	case isDiscarded:
-		message = fmt.Sprintf("farm has discarded the files of a message, such as %q; with --out-dir or --keep-files (KeepFiles), it keeps those of the messages within the group", message)
+		subject = fmt.Sprintf("farm has discarded the files of a message, such as %q; with --out-dir or --keep-files (KeepFiles), it keeps those of the messages within the group", subject)
 	}
-	return fmt.Sprintf("warning: loop %s, %s: %s", id, placeInLoop(entry), message)
+	return fmt.Sprintf("warning: loop %s, %s: %s", id, placeInLoop(entry), subject)
 }

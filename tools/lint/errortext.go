@@ -45,6 +45,10 @@ var textExceptions = map[string]string{
 	"replica/internal/errs.Reason":              "gRPC",
 	"internal/worker/internal/command.hint":     "commands",
 
+	// These functions compare the name of a flag, which cmdline.FlagError has cut from such a text.
+	"cmd/farm/internal/cli/cmdline.explainParseError": "package flag",
+	"cmd/farm/internal/cli/cmdline.unknownFlagHint":   "package flag",
+
 	// These functions read a format, and not words.
 	"cmd/farm/internal/assist.annotate":      "TaskError.Message promises positions as LINE:COLUMN",
 	"cmd/farm/internal/dashboard.markSource": "TaskError.Message promises positions as LINE:COLUMN",
@@ -64,17 +68,17 @@ var textExceptions = map[string]string{
 	"tasks.sortMessages":                          "source.Message is a code",
 
 	// These functions work with any wording.
-	"backup.damaged":                        "it shortens a message by the text of an error that it wraps",
-	"cmd/farm.Error":                        "it shortens a message by the text of an error that it wraps",
-	"cmd/farm/internal/jupyter.submitStage": "it replaces the name of a generated function by the user's",
-	"cmd/farm/internal/cli/task.repeats":    "it tells a repeated message once",
-	"cmd/farm/internal/cli/task.showRounds": "it tells a repeated message once",
-	"cmd/farm/internal/httpapi.warn":        "it tells a repeated message once",
-	"cmd/farm/internal/remote.tellLoss":     "it tells a repeated message once",
-	"internal/work/warning/advice.Split":    "it shortens a message by the advice that the error holds",
-	"replica/apiconv.moveTask":              "it replaces a date, with the function that has written it",
-	"replica/internal/consensus.refuse":     "it logs a repeated message once",
-	"replica/taskindex.addRetrying":         "it groups equal messages",
+	"backup.damaged":                              "it shortens a message by the text of an error that it wraps",
+	"cmd/farm.Error":                              "it shortens a message by the text of an error that it wraps",
+	"cmd/farm/internal/jupyter.submitStage":       "it replaces the name of a generated function by the user's",
+	"cmd/farm/internal/cli/task.recordIfRepeated": "it tells a repeated message once",
+	"cmd/farm/internal/cli/task.showRounds":       "it tells a repeated message once",
+	"cmd/farm/internal/httpapi.warn":              "it tells a repeated message once",
+	"cmd/farm/internal/remote.tellLoss":           "it tells a repeated message once",
+	"internal/work/warning/advice.Split":          "it shortens a message by the advice that the error holds",
+	"replica/apiconv.moveTask":                    "it replaces a date, with the function that has written it",
+	"replica/internal/consensus.refuse":           "it logs a repeated message once",
+	"replica/taskindex.addRetrying":               "it groups equal messages",
 
 	"cmd/farm/internal/cli/work.Fold": "it hides one piece of advice, and TestCellsPointToPrograms keeps both texts equal",
 }

@@ -58,12 +58,12 @@ const noFlags = -1
 
 // metadataChanges are the system calls that change the mode, the owner or the times of a file.
 var metadataChanges = append([]fileChange{
-	{unix.SYS_FCHMOD, byDescriptor, noFlags, changeMode},
-	{unix.SYS_FCHMODAT, byFolderAndPath, noFlags, changeMode},
-	{unix.SYS_FCHMODAT2, byFolderAndPath, 3, changeMode},
-	{unix.SYS_FCHOWN, byDescriptor, noFlags, changeOwner},
-	{unix.SYS_FCHOWNAT, byFolderAndPath, 4, changeOwner},
-	{unix.SYS_UTIMENSAT, byFolderAndPath, 3, changeTimes(time.Nanosecond)},
+	{call: unix.SYS_FCHMOD, naming: byDescriptor, flagsArg: noFlags, apply: changeMode},
+	{call: unix.SYS_FCHMODAT, naming: byFolderAndPath, flagsArg: noFlags, apply: changeMode},
+	{call: unix.SYS_FCHMODAT2, naming: byFolderAndPath, flagsArg: 3, apply: changeMode},
+	{call: unix.SYS_FCHOWN, naming: byDescriptor, flagsArg: noFlags, apply: changeOwner},
+	{call: unix.SYS_FCHOWNAT, naming: byFolderAndPath, flagsArg: 4, apply: changeOwner},
+	{call: unix.SYS_UTIMENSAT, naming: byFolderAndPath, flagsArg: 3, apply: changeTimes(time.Nanosecond)},
 }, archChanges...)
 
 // askBrokerFor adds rules that pass the calls to the broker.

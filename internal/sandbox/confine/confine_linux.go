@@ -89,10 +89,10 @@ func Self(memory, ceiling int64) (denied []string) {
 		resource   int
 		soft, hard uint64
 	}{
-		{"data", unix.RLIMIT_DATA, data, max(data, dataCeiling)},
-		{"core", unix.RLIMIT_CORE, 0, 0},
-		{"nofile", unix.RLIMIT_NOFILE, maxFiles, maxFiles},
-		{"fsize", unix.RLIMIT_FSIZE, 0, 0},
+		{name: "data", resource: unix.RLIMIT_DATA, soft: data, hard: max(data, dataCeiling)},
+		{name: "core", resource: unix.RLIMIT_CORE, soft: 0, hard: 0},
+		{name: "nofile", resource: unix.RLIMIT_NOFILE, soft: maxFiles, hard: maxFiles},
+		{name: "fsize", resource: unix.RLIMIT_FSIZE, soft: 0, hard: 0},
 	} {
 		if err := unix.Setrlimit(l.resource, &unix.Rlimit{Cur: l.soft, Max: l.hard}); err != nil {
 			denied = append(denied, fmt.Sprintf("rlimit %s: %v", l.name, err))

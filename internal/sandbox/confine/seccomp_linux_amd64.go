@@ -20,12 +20,12 @@ var archFileCalls = []uint32{
 
 // archChanges are the older forms of metadataChanges.
 var archChanges = []fileChange{
-	{unix.SYS_CHMOD, byPath, noFlags, changeMode},
-	{unix.SYS_CHOWN, byPath, noFlags, changeOwner},
-	{unix.SYS_LCHOWN, byLink, noFlags, changeOwner},
-	{unix.SYS_UTIME, byPath, noFlags, changeTimes(time.Second)},
-	{unix.SYS_UTIMES, byPath, noFlags, changeTimes(time.Microsecond)},
-	{unix.SYS_FUTIMESAT, byFolderAndPath, noFlags, changeTimes(time.Microsecond)},
+	{call: unix.SYS_CHMOD, naming: byPath, flagsArg: noFlags, apply: changeMode},
+	{call: unix.SYS_CHOWN, naming: byPath, flagsArg: noFlags, apply: changeOwner},
+	{call: unix.SYS_LCHOWN, naming: byLink, flagsArg: noFlags, apply: changeOwner},
+	{call: unix.SYS_UTIME, naming: byPath, flagsArg: noFlags, apply: changeTimes(time.Second)},
+	{call: unix.SYS_UTIMES, naming: byPath, flagsArg: noFlags, apply: changeTimes(time.Microsecond)},
+	{call: unix.SYS_FUTIMESAT, naming: byFolderAndPath, flagsArg: noFlags, apply: changeTimes(time.Microsecond)},
 }
 
 // openCalls has the calls that open a file, with the index of their flags.

@@ -109,7 +109,7 @@ func checkLimiters(p *Placement) error {
 		switch {
 		case l.waiting > 0 && l.blocked != blocked:
 			return fmt.Errorf("limiter %s is blocked: %v, want %v", id, l.blocked, blocked)
-		case timed != (l.waiting > 0 && until > 0) || timed && l.blockedUntil != until:
+		case timed != (l.waiting > 0 && until > 0) || (timed && l.blockedUntil != until):
 			return fmt.Errorf("limiter %s should unblock at %d, unblocks at %d: %v", id, until, l.blockedUntil, timed)
 		}
 		return nil

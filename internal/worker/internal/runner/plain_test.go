@@ -30,7 +30,7 @@ func TestWhatAWorkerWithoutTheSandboxAdmits(t *testing.T) {
 		{&Plain{Owner: alice}, alice + ".00000000", "grant:network", false},
 	} {
 		err := c.plain.Admit(&api.Assign{By: c.by, Grants: []string{c.grant}})
-		if (err == nil) != c.want || err != nil && classify(err) != lasting {
+		if (err == nil) != c.want || (err != nil && classify(err) != lasting) {
 			t.Errorf("%+v, %s, %s: %v", c.plain, c.by, c.grant, err)
 		}
 	}
