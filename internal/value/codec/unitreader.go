@@ -7,8 +7,12 @@ type UnitReader struct {
 	Reader
 	Descs       []TypeDesc
 	Objects     []UnitObject
-	elemOffsets map[int][]int // array's offset → offsets of its elements
+	elemOffsets map[encodedArray][]int // the offsets of the elements of each array
 }
+
+// encodedArray identifies an array in a unit. The offset alone would not, because an array of
+// arrays begins where its first element does.
+type encodedArray struct{ offset, elemType int }
 
 // ReadHeader reads all type descriptions and the types of the roots.
 func (r *Reader) ReadHeader() (descs []TypeDesc, roots []int) { return r.readHeader(len(r.Data)) }
@@ -253,8 +257,8 @@ func (u *UnitReader) seekElement(typ, n, i int) {
 		u.SkipElements(typ, i, 0)
 		return
 	}
-	begin := u.Offset
-	offsets := u.elemOffsets[begin]
+	array := encodedArray{offset: u.Offset, elemType: typ}
+	offsets := u.elemOffsets[array]
 	if offsets == nil {
 		if n > u.Remaining()/u.Descs[typ].MinSize {
 			u.Fail("%d values do not fit in %d bytes", n, u.Remaining())
@@ -265,9 +269,9 @@ func (u *UnitReader) seekElement(typ, n, i int) {
 			u.Skip(typ, 0)
 		}
 		if u.elemOffsets == nil {
-			u.elemOffsets = map[int][]int{}
+			u.elemOffsets = map[encodedArray][]int{}
 		}
-		u.elemOffsets[begin] = offsets
+		u.elemOffsets[array] = offsets
 	}
 	u.Offset = offsets[i]
 }

@@ -85,6 +85,28 @@ func TestJSONOfSharedVariables(t *testing.T) {
 	}
 }
 
+// An array begins at the same offset as its first row. Pointers to late elements of both must find
+// their own values.
+func TestJSONOfPointersIntoNestedArrays(t *testing.T) {
+	var grid [20][20]string
+	var pointers []*string
+	var texts []string
+	for row := range grid {
+		for column := range grid[row] {
+			grid[row][column] = fmt.Sprint(row, "/", column)
+			pointers, texts = append(pointers, &grid[row][column]), append(texts, grid[row][column])
+		}
+	}
+	want, err := json.Marshal(texts)
+	if err != nil {
+		t.Fatal(err)
+	}
+	data := valuetest.MustEncode(t, valuetest.Root("a", &pointers), valuetest.Root("b", &grid))[0].Data
+	if got := viewOf(t, data, valuejson.ViewLimits{}); got != string(want) {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
 func TestJSONLimits(t *testing.T) {
 	var deep any = "end"
 	for range 40 {
