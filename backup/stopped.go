@@ -53,9 +53,10 @@ func OpenStopped(ctx context.Context, dirs ...string) (*Stopped, error) {
 	return s, nil
 }
 
-// nodeFolders returns the data folders of a local or embedded farm, and any other folder itself.
+// nodeFolders returns the data folders of the nodes if dir has a local or embedded farm. Otherwise
+// it returns only dir.
 func nodeFolders(dir string) (nodes []string, err error) {
-	// The folder of the first node is the only sign that each local farm has, even a restored one.
+	// The folder of the first node is the only marker that all local farms have, even restored ones.
 	if !datafolder.OfNode(filepath.Join(dir, firstLocalNode)) {
 		return []string{dir}, nil
 	}

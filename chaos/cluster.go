@@ -131,7 +131,9 @@ func startCluster(ctx context.Context, options clusterOptions) (c *cluster, err 
 	return c, c.startMachines(ctx)
 }
 
-// fillFolders fills the folders of nodes before their first start.
+// fillFolders prepares the folders of nodes before their first start. It unpacks the fixture for
+// the first node. Without a fixture, it mounts the small disk for the last node, if the options ask
+// for that disk.
 func (c *cluster) fillFolders() error {
 	if c.options.fixture != "" {
 		return unpack(c.options.fixture, c.nodes[0].dir)
@@ -388,7 +390,7 @@ func (c *cluster) healthProblem(ctx context.Context) error {
 	for _, n := range status.Nodes {
 		listed[n.Id] = n
 	}
-	const maxLag = 1000 // log entries
+	const maxLag = 1000 // log entries behind the first listed node, which need not be the leader
 	for _, n := range members {
 		switch info := listed[n.id]; {
 		case info == nil:

@@ -372,6 +372,7 @@ func (j *fileJob) checkResults(ctx context.Context) (*tasks.Job, error) {
 	j.reportProblems("in the client's folder", j.outputProblems(filepath.Join(j.dir, "out"), lines))
 	j.reportProblems("in a later download", j.outputProblems(filepath.Join(j.dir, "later"), lines))
 	work := h.cluster.workPath("") // the parent of all work folders
+	// A command that waits at a gate leaves "sleep" running in the background, which farm must end.
 	return job, errors.Join(
 		j.checkNoneLeft(ctx, "processes", func() []string { return processesIn(work, "sleep") }),
 		j.checkNoneLeft(ctx, "files on the machines", func() []string { return taskFilesIn(work) }))

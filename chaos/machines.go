@@ -93,7 +93,8 @@ func (c *cluster) runningMachines() []*machine {
 	return slices.Clone(c.machines)
 }
 
-// machineProblem returns the reason why a machine is not ready, or nil.
+// machineProblem returns the reason why a machine is not ready, or nil. ready is true for the
+// names of the workers that are ready.
 func (c *cluster) machineProblem(ready map[string]bool) error {
 	for _, m := range c.runningMachines() {
 		if m.proc.hasExited() {

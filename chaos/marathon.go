@@ -209,7 +209,7 @@ func (h *harness) checkFoldedMap(ctx context.Context, id string) error {
 	client := h.client()
 	if j, err := client.JobHandle(id).Wait(limited); err != nil || j.State != "succeeded" {
 		h.violate(promiseLive, "job %s did not succeed: %+v, %v", id, j, err)
-		return ctx.Err()
+		return ctx.Err() // the violation is recorded, so only the end of ctx is an error
 	}
 	var seen, want []int
 	if err := client.Namespace(id).Get(limited, "seen", &seen); err != nil {

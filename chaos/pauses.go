@@ -186,9 +186,9 @@ func pauseWorker(ctx context.Context, h *harness, r *rand.Rand) (string, error) 
 	return fmt.Sprintf("%s; %d tasks ran again, and farm refused %d late reports", evidence, reruns, h.countLateReports(ctx)-refusedBefore), refusalErr
 }
 
-// countLateReports returns the sum of the late reports that the running nodes have refused. The
-// nodes count separately, so only the difference between two calls is useful. It also updates
-// h.mostRefused.
+// countLateReports returns the sum of the late reports that the running nodes have refused, and of
+// the outdated attempts that they have taken from reconnecting workers. The nodes count separately,
+// so only the difference between two calls is useful. It also updates h.mostRefused.
 func (h *harness) countLateReports(ctx context.Context) (sum uint64) {
 	for _, n := range h.cluster.running() {
 		if info, err := h.cluster.info(ctx, n); err == nil {

@@ -48,7 +48,8 @@ func (l *loadGenerator) pay(prepareCtx, ctx context.Context, client *tasks.Clien
 }
 
 // paymentSource returns the source of a payment's cell. Amounts that are divisible by 3 make
-// it slow, so that faults can interrupt it.
+// it slow, so that faults can interrupt it. The cell of an opBounce panics at its end, so that
+// payment must have no effect.
 func paymentSource(op *Op) string {
 	slow := time.Duration(0)
 	if op.Arg%3 == 0 {

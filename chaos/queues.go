@@ -341,7 +341,8 @@ func (h *harness) checkQueueTasks(ctx context.Context, client *tasks.Client, ops
 	return h.checkSchedules(ctx, client)
 }
 
-// checkResult checks the result of a handler, which is the square of its input.
+// checkResult checks that the result of a successful handler or cell is the square of its input. An
+// opNext task returns a counter instead.
 func (h *harness) checkResult(op *Op, info *tasks.Info) {
 	if op.Kind == opNext || info.State != tasks.Succeeded {
 		return

@@ -27,7 +27,7 @@ type RunOptions struct {
 	Seed     uint64
 	Nodes    int           // number of nodes; 0 means the scenario's default
 	LogStore string        // wal or boltdb; empty means wal
-	Engine   string        // engine for all cells, yaegi or ssa; empty means the farm's default
+	Engine   string        // for all cells: yaegi, or ssa for the vm; empty means the farm's default
 	Duration time.Duration // minimum time in which faults are injected; each is injected at least once
 	Keep     bool          // keep the run's folder even without violations
 	// OldBinary is the path of the farm command of the last release, for the scenario "versions".

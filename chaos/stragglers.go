@@ -83,7 +83,7 @@ func withStragglers(ctx context.Context, h *harness, r *rand.Rand) (string, erro
 			return "", err
 		}
 	}
-	if err := j.openGate(0); err != nil {
+	if err := j.openGate(0); err != nil { // the only gate of this job; its file is "<id>.0"
 		return "", err
 	}
 	speculates := func(job *tasks.Job) bool { return job.SecondAttempts > 0 || job.Done == stragglerInputs }

@@ -257,7 +257,8 @@ func (l *loadGenerator) makeCall(ctx context.Context, clientIndex int, r *rand.R
 }
 
 // seriesOf returns the series of namespaces in which a kind of call runs, and their initial
-// variables. The series is empty if the call chooses its namespace itself, or needs none.
+// variables. The series is empty if the call chooses its namespace itself, or needs none. opCount
+// and opPeek get a series of counters, but makeCall then sends them to an object instead.
 func seriesOf(kind string, r *rand.Rand) (series string, values map[string]any) {
 	switch kind {
 	case opMove:

@@ -108,7 +108,7 @@ type Options struct {
 	// Logger receives the log of the nodes. Nil discards it.
 	Logger *slog.Logger
 	// Open makes the farm accept clients without a token, so that every user of this machine can
-	// run code in it. A farm that has run without this option cannot be opened again.
+	// run code in it. A farm that has run without this option stays secured, and refuses it.
 	Open bool
 	// HTTP contains the addresses at which the replicas serve /metrics, /livez and /readyz, one for
 	// each replica. Without them, the farm has no HTTP listener.

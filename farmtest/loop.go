@@ -55,7 +55,7 @@ func (f *Farm) runRound(r *roundState, method any, args []any) error {
 			return fmt.Errorf("round %d in %s: %w", r.number, namespace, err)
 		}
 	}
-	f.Advance(0)
+	f.Advance(0) // delivers the messages without moving the clock
 	for _, d := range f.waiting {
 		if d.round == r {
 			f.t.Fatalf("farmtest: round %d cannot end, because %s in %q still waits", r.number, d.Call, d.Namespace)

@@ -58,8 +58,8 @@ func EncodeEntry(now int64, cmds []record.Command) []byte {
 }
 
 // DecodeEntry decodes a log entry. The byte slices of the commands share memory with b. The error
-// is ErrNewerFormat if this build does not know the version of the entry or of a command, else
-// ErrEntry.
+// is ErrNewerFormat if this build does not know the version or the flags of the entry, or the
+// version of a command, else ErrEntry.
 func DecodeEntry(b []byte) (now int64, cmds []record.Command, err error) {
 	if len(b) < entryHeadBytes+crcBytes {
 		return 0, nil, fmt.Errorf("%w: %d bytes", ErrEntry, len(b))

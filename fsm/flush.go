@@ -32,6 +32,8 @@ func (m *Machine) flusher() {
 		skip := false
 		select {
 		case <-tick.C:
+			// A busy machine skips some periodic flushes, and writes only the index of its last
+			// applied entry. It never skips a requested flush, or the final one.
 			skip = m.skipsFlush(&delay)
 		case <-m.flushRequests:
 		case <-m.stop:

@@ -12,7 +12,7 @@ import (
 // number of namespaces at one index, holds its pin and releases it when it is done.
 
 // Pin keeps the namespaces of the current log index readable with Pinned, and returns that index.
-// It returns 0 after Close.
+// It returns 0 after Close, or after an error has stopped the machine.
 func (m *Machine) Pin() uint64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -112,7 +112,7 @@ func (m *Machine) endCopy(old, shrunk *store, buildErr error) (freed uint64, ren
 		return 0, false, nil
 	}
 	// The rename syncs the folder, so it gets the same watch for a hanging disk as a commit.
-	stopWatching := m.watchCommit(0, 0)
+	stopWatching := m.watchCommit(0 /* records */, 0 /* bytes */)
 	defer stopWatching()
 	if renamed, err := m.renameToState(shrunk); err != nil {
 		return 0, renamed, err

@@ -36,6 +36,7 @@ func (s *State) Step(cmd record.Command) record.Result {
 	if r := record.FirstRefusal(s.checkDiskSpace(spec, cmd), s.checkMemory(spec, cmd)); r.Code != record.OK {
 		return r
 	}
+	// Refuse a command that names files which the farm lacks or cannot hold.
 	if r := s.blobs.HoldAllowed(spec.heldOptions(s, cmd), s.Level); r.Code != record.OK {
 		return r
 	}
@@ -233,8 +234,8 @@ func (s *State) checkMemory(spec commandSpec, cmd record.Command) record.Result 
 // Step.
 func (s *State) Effects() []record.Effect {
 	effects := s.effects
-	// The array is used again. Its rest can have effects of the previous call, which would keep
-	// finished tasks and their log entries in memory.
+	// The array is used again. Beyond len(effects), it can still have effects that the previous call
+	// has returned. Clear them, or they would keep finished tasks and their log entries in memory.
 	staleEnd := min(max(len(effects), s.effectsTaken), cap(effects))
 	clear(effects[len(effects):staleEnd])
 	s.effects = effects[:0]

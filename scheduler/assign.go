@@ -283,8 +283,8 @@ func (s *State) placeNamespace(ns *record.Namespace, worker *record.Worker) {
 
 // assignMore assigns more tasks of a namespace to its home worker. It stops at the limit for tasks
 // in advance, and at a task that has limits, needs no worker, or needs another one. It also stops
-// if the worker owes its next slot to other work, such as a waiting caller or the job of another
-// token.
+// if other work has the next turn in the namespace's slot, such as a waiting caller or the job of
+// another token.
 func (s *State) assignMore(ns *record.Namespace) {
 	worker := s.workers.Get(ns.Worker)
 	for ns.Running < len(ns.Tasks) && ns.Running <= worker.AheadFor(ns.Tasks[0]) && ns.Tasks[ns.Running].Kind == record.Run {
@@ -329,7 +329,8 @@ func (s *State) canFollow(task, previous *record.Task) bool {
 	if task.Order <= previous.Order { // workers run the tasks of a namespace by their Order
 		return false
 	}
-	// A task with a Sharing has waited for a condition, so its attempts do not count.
+	// A task that is no transaction gets a Sharing when it waits for a condition, or is barred from
+	// some workers. Each wait ends an attempt, so maxInAdvance does not apply to such a task.
 	wasWoken := task.Options != nil && task.Options.Sharing != nil
 	return task.Attempt < maxInAdvance || wasWoken
 }

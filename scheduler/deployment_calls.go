@@ -132,7 +132,7 @@ func (s *State) TakesRead(worker *record.Worker, deployment *record.Deployment, 
 
 // stopAssigningAhead handles attempts that a worker has returned for lack of a slot. The worker
 // gets no more attempts in advance for the slots that these use: its ordinary slots, or the pool of
-// a deployment.
+// a deployment. An empty list stands for the ordinary slots.
 func (s *State) stopAssigningAhead(worker *record.Worker, returned []record.AttemptRef) {
 	if len(returned) == 0 {
 		s.workers.StopAhead(worker)

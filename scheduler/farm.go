@@ -229,5 +229,6 @@ func loadFullReason(rec record.Records) (string, error) {
 	return reason, r.Done()
 }
 
-// assignsTasks reports whether workers can get tasks at all.
+// assignsTasks reports whether workers can get tasks at all. They get none while the disks are
+// full, or while a restored farm is paused.
 func (s *State) assignsTasks() bool { return s.fullReason == "" && !s.pause.on }

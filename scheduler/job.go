@@ -57,7 +57,8 @@ func (s *State) openJob(cmd *record.OpenJob) record.Result {
 func isFinished(job *record.Job) bool { return job.Finished != 0 }
 
 // sealJob records that the client submits no further tasks. It first checks that the job has
-// received all that the client has sent.
+// received all that the client has sent: by the number of inputs if the command has that number,
+// and otherwise by the number of tasks.
 func (s *State) sealJob(cmd *record.SealJob) record.Result {
 	job := s.jobs.FindOpen(cmd.ID)
 	switch {

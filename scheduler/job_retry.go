@@ -180,8 +180,8 @@ func (s *State) copyTask(original *record.Task, id string, body []byte) *record.
 	return copied
 }
 
-// uncountReplaced removes a replaced task from the counts of its job, and folds the results that
-// the task still owes.
+// uncountReplaced removes a replaced task from the counts of its job, and folds those results of
+// the task that are not folded yet.
 func (s *State) uncountReplaced(job *record.Job, task *record.Task) {
 	replaced, _ := s.unfinished.Get(job.ID, task)
 	onlyUnfolded := s.OnlyUnfolded(task)
@@ -201,7 +201,9 @@ func (s *State) uncountReplaced(job *record.Job, task *record.Task) {
 	if replaced.Owed { // its results are not folded yet
 		s.foldResults(job, task)
 	} else if job.Resuming && job.Ordered {
-		s.jobs.QueueResults(job, task, false /* results */, s.Level) // cancelling has removed the record of its turn
+		// Cancelling has removed the task's entry in the order of the fold. A new entry without
+		// results passes the turn on to the next task.
+		s.jobs.QueueResults(job, task, false /* results */, s.Level)
 	}
 	if job.FirstError != task.ID {
 		return

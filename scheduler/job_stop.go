@@ -48,7 +48,8 @@ func (s *State) limitFailures(cmd *record.LimitFailures) record.Result {
 	return record.Result{Code: record.OK}
 }
 
-// countForFailureLimit counts the inputs of a task that has ended without any result.
+// countForFailureLimit records the end of a task of the job. If the task has no result at all, its
+// inputs count as failed.
 func (s *State) countForFailureLimit(job *record.Job, task *record.Task) {
 	if job.Stop.Retried > 0 && task.RetriedInput().Count > 0 { // the task has replaced a failed input
 		job.Stop.Retried--
@@ -111,8 +112,9 @@ func (s *State) beginSweep(job *record.Job, from uint64) {
 // cancels more.
 const maxSwept = 10_000
 
-// sweepJob cancels the next tasks that a cancelled or stopped job has given up. These are the ones
-// that would start first.
+// sweepJob cancels the next tasks that a cancelled or stopped job has given up, in the order of
+// their submission. It begins at Stop.SweepFrom, and leaves the tasks beyond its budget to a later
+// log entry.
 func (s *State) sweepJob(job *record.Job) {
 	if job.Stop.SweepFrom == noSweep {
 		return

@@ -73,7 +73,8 @@ func (s *State) updateShares(task *record.Task) {
 	s.updatePulled(ns)
 }
 
-// setSide moves a task to a side, unless it has ended.
+// setSide moves a task to a side, and sets its owner and role. It skips a task that is not in the
+// placement, because the task has ended or needs no worker.
 func (s *State) setSide(task *record.Task, side placement.Side) {
 	if !task.Placing.Joined() {
 		return

@@ -81,7 +81,7 @@ var lastingChecks = [lastingCheckCount][lastingKinds]uint64{
 		lastingVersion:    exempt, // likewise
 		lastingSchedule:   record.FirstLevel,
 		lastingJob:        exempt, // the tasks of a job call no methods
-		lastingTask:       exempt, // findCaller gets the calls, which a switch needs anyway
+		lastingTask:       exempt, // findCaller gets the live calls as an argument
 	},
 	forSuccessor: {
 		lastingLoop:       since.LastingTokens,

@@ -55,7 +55,8 @@ func (v Ledgers) Export(namespace string) []byte { return v.book.Export(namespac
 
 // ExportPage returns about size bytes of the result of Export. page is nil for the first call, and
 // the result next of the call before for each further one. next is nil after the last page. ok is
-// false if the namespace was removed since the first page. The token can be nil.
+// false if the namespace was removed since the first page. token is that of the reader, and can be
+// nil. A restricted token does not get the outcomes of tasks that have read other namespaces.
 func (v Ledgers) ExportPage(namespace string, page []byte, size int, token *record.Token) (data, next []byte, ok bool) {
 	return v.book.ExportPage(namespace, page, size, token)
 }

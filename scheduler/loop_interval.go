@@ -16,7 +16,8 @@ import (
 // handle an interval that succeeds.
 
 // placeOnWorkingCopy assigns the first task of a namespace with a working copy to the home worker.
-// If that worker cannot take it, the store interval is lost, and the result is false.
+// If that worker is exclusive, the task waits. If the worker cannot take the task for another
+// reason, the store interval is lost. Only then is the result false.
 func (s *State) placeOnWorkingCopy(ns *record.Namespace, task *record.Task) bool {
 	homeWorker := s.workers.HomeWorker(ns)
 	// An exclusive worker runs only one task, which may have killed other workers. That task must
@@ -73,7 +74,8 @@ func (s *State) endStoreIntervalFor(ns *record.Namespace, task *record.Task) {
 }
 
 // findConflict returns a namespace because of which a transaction cannot commit, or "". It is like
-// namespaces.Store.Conflict, but also returns a written namespace that has a working copy.
+// namespaces.Store.Conflict, but also returns a written namespace that is in a store interval,
+// unless the transaction is first in that namespace's queue.
 func (s *State) findConflict(task *record.Task, access *record.Access) string {
 	for i := range access.Writes {
 		name := access.Writes[i].Namespace
@@ -126,7 +128,8 @@ func (s *State) dropStoreInterval(step *loops.Step) {
 			s.entryWork.Spent[record.Stepping] += uint64(delta.Size())
 		})
 		s.entryWork.Spent[record.Stepping] += record.RecordBytes
-		// Forget the member's parts in the last two rounds, unless these were stored.
+		// Forget the member's parts in the last two rounds, unless these were stored. Earlier
+		// unstored parts are gone already, because each new part replaces that of the round before.
 		for round := max(step.Round-1, step.Done+1); round <= step.Round; round++ {
 			s.retention.ForgetPart(step, round, position, s.moment())
 		}

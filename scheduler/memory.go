@@ -66,7 +66,8 @@ func (s *State) isFarAboveLimit() bool {
 	return s.memoryOfWork() >= limit+2*(limit/reserveDivisor)
 }
 
-// needsMemory reports whether a submission would add to a full memory budget.
+// needsMemory reports whether a submission is of a kind that a full memory budget can refuse. It
+// does not test whether the budget is full.
 func (s *State) needsMemory(cmd *record.Submit) bool {
 	if s.steps.NeedsPart(cmd.Step) { // only further parts can free the memory of the step's messages
 		return false

@@ -89,7 +89,7 @@ func (s *State) Assigned(workerID string) []*record.Task {
 	return worker.AssignedTasks()
 }
 
-// Part returns the bytes of a chunk, or nil if it does not exist.
+// Part returns the bytes of a chunk, or nil if it does not exist or is stored in a file.
 func (s *State) Part(h chunk.Hash) []byte { return s.blobs.Chunks.Read(h) }
 
 // Needed reports whether a client must send a chunk before it refers to it. This is the case if

@@ -214,7 +214,9 @@ func keepsFailedFiles(task *record.Task, report *record.Complete, level uint64) 
 	return task.FailsForGoodOn(report.Status)
 }
 
-// carryOutVerdict ends a running attempt. ns is the namespace in which it has run, or nil.
+// carryOutVerdict ends a running attempt. If the farm has no room for the subtasks and namespaces
+// that a success would create, the success has no effect, and the task runs again later. ns is the
+// namespace in which the attempt has run, or nil.
 func (s *State) carryOutVerdict(task *record.Task, ns *record.Namespace, verdict record.Verdict) {
 	report := verdict.Report
 	s.workers.MeasureReport(task, report.Status, task.WeightOf(report.Duration, s.Level))
@@ -476,7 +478,8 @@ func (s *State) unassign(task *record.Task) {
 	s.leavePlaces(task)
 }
 
-// leavePlaces removes a transaction from its namespace queues. It must not be a candidate.
+// leavePlaces removes a transaction from its namespace queues. The transaction must not be a
+// candidate. Other tasks have no places there.
 func (s *State) leavePlaces(task *record.Task) {
 	places := task.Places
 	task.Places, task.Stranded = nil, false
@@ -550,8 +553,9 @@ func (s *State) removeIfUnused(ns *record.Namespace) {
 	s.emit(record.Effect{Kind: record.NamespaceRemoved, Namespace: ns.Name})
 }
 
-// storeFinished keeps a task that has just become final. The messages of a loop would displace all
-// other tasks, so they stay only while another task needs their result.
+// storeFinished keeps a task that has just become final. A void task, which belongs to a store or
+// to a lost store interval, gets no record. The messages of a loop would displace all other tasks,
+// so those that no user will ask for (IsSpentMessage) stay only if a task or an object needs them.
 func (s *State) storeFinished(task *record.Task) {
 	// A message with a Binding is a timer, request or reply, whose object may still need it.
 	isSpent := task.IsSpentMessage() && !s.dependencies.HasDependents(task.ID) && task.Options.Binding == nil

@@ -87,7 +87,7 @@ func (s *State) withSecondAttempts() (list []*record.Task) {
 }
 
 // mustGiveWay reports whether a task has a second attempt that keeps a candidate waiting, or that
-// its job has not asked for. Only a lower feature level starts such attempts.
+// its job has not asked for. An unasked attempt has started below the level AskedSpeculation.
 func (s *State) mustGiveWay(task *record.Task, now int64) bool {
 	second := task.SecondAttempt()
 	if second == nil {
@@ -249,9 +249,10 @@ func (s *State) newSurvey(job *record.Job) *jobSurvey {
 }
 
 // workerForSecond chooses the worker for the second attempt of a straggler, or returns nil. It
-// takes a suspected worker only if it cannot expect a trusted one. Among equals it prefers one on
-// another machine, then one that has results of the job, and then the emptiest. After a useless
-// second attempt, it waits for a proven worker of another machine, if the farm has one.
+// takes a suspected worker only if it cannot expect a trusted one, and a worker on the machine of
+// the first attempt only with SpeculateAlways. Among equals it prefers one on another machine, then
+// one that has results of the job, and then the emptiest. After a useless second attempt, it waits
+// for a proven worker of another machine, if the farm has one.
 func (s *State) workerForSecond(task *record.Task, survey *jobSurvey, idle []*record.Worker, now int64) (best *record.Worker) {
 	job, firstWorker := s.jobs.FindOpen(task.Job), s.workers.Get(task.Worker)
 	rank := func(worker *record.Worker) []int { // lower is better
@@ -334,5 +335,6 @@ func (s *State) AwaitsConsent(task *record.Task, now int64) bool {
 	if job == nil || job.Speculation.Mode != record.SpeculateCells || job.Speculation.Covers(task, s.Level) || task.WritesGrantedFolder() {
 		return false
 	}
+	// A second attempt needs another worker, and the job must permit two attempts at a time.
 	return job.Concurrency != 1 && len(s.workers.All()) > 1 && s.tasks.MayHaveSecond(task, now, s.Level)
 }

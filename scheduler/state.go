@@ -177,6 +177,7 @@ func Load(rec record.Records) (*State, error) {
 	if err = s.health.LoadWorks(); err != nil {
 		return nil, err
 	}
+	// Each release writes this mark when it founds a farm.
 	if s.cluster != "" && rec.Get(pagesMarkKey) == nil {
 		return nil, errors.New("an unreleased build of farm founded this farm, and no release can read its data")
 	}

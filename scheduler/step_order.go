@@ -231,7 +231,8 @@ func (s *State) addDeferredTask(task *record.Task, place uint64) {
 }
 
 // releaseDeferredTask lets the first deferred task of a namespace enter its namespace queues, if it
-// has its turn. Beyond the work budget, it leaves that to a later entry.
+// has its turn. Beyond the work budget, or while a restored farm is paused, it leaves that to a
+// later entry.
 func (s *State) releaseDeferredTask(name string) {
 	deferred := s.deferredTasks.In(name)
 	if len(deferred) == 0 || s.deferredTasks.MustFollow(deferred[0], deferred[0].Sending().Place, s.Level) {

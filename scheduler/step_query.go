@@ -48,6 +48,8 @@ func (s *State) loopState(step *loops.Step) record.TaskState {
 	case step.LacksParts() && step.Refusal == "": // parts are still to come
 		return record.Running
 	}
+	// A task of the loop can still run unless it waits for other tasks or for a change of a
+	// namespace. A deferred task is Awaiting too, but only waits for its turn.
 	canRun := func(task *record.Task) bool {
 		return s.steps.StepOf(task) == step && (!task.Awaiting || task.IsDeferredTask()) && !task.Blocked()
 	}
@@ -118,7 +120,7 @@ func (s *State) StepDetails(id string, token *record.Token) *record.StepDetails 
 const maxListedFailures = 100
 
 // StepsIn reports whether a namespace has a live part of a plain step, and returns the loops
-// with this namespace that are in the middle of a round.
+// with this namespace that are unfinished: in the middle of a round, pausing, or with failed tasks.
 func (s *State) StepsIn(namespace string) (hasPart bool, loopIDs []string) {
 	for _, step := range s.steps.OpenLoops() {
 		isUnfinished := step.Round > step.Done || step.IsPausing() || step.Failed > 0 // a failure in a store interval has dropped its round

@@ -118,7 +118,8 @@ func (s *State) coversChangeStep(token *record.Token, cmd *record.ChangeStep) re
 	if step == nil || !endsTasks || !loops.SeesStep(token, step) {
 		return s.coversStep(token, cmd.ID)
 	}
-	ownsAllTasks := token.SeesJob(step.By) && !step.Shared // a shared step can have tasks of other tokens
+	// SeesJob only compares the tokens. A shared step can have tasks of other tokens.
+	ownsAllTasks := token.SeesJob(step.By) && !step.Shared
 	switch {
 	case ownsAllTasks, !step.IsLoop() && s.coversLiveTasks(token, step):
 		return record.Result{Code: record.OK}

@@ -17,7 +17,8 @@ import (
 // portion in each log entry. Afterwards the client restores each changed member with a task of its
 // own, whose delta planChange computes from the [record.UndoLog] of that namespace.
 
-// changeStep seals, stops, undoes or removes a step, or skips a failed message of a loop.
+// changeStep seals, interrupts, stops, undoes or removes a step. It also cuts the round of a loop,
+// or skips a failed message of a loop.
 func (s *State) changeStep(cmd *record.ChangeStep) record.Result {
 	if s.Level < since.RecordedSteps {
 		return stepsUnsupported()
@@ -109,6 +110,7 @@ func (s *State) stepChangeAllowed(cmd *record.ChangeStep, step *loops.Step) reco
 // between the undo and the restore.
 func (s *State) undoAllowed(step *loops.Step, position int, hasWaitingMessage bool) record.Result {
 	ns, flags := s.namespaces.Get(step.Group[position]), step.Members[position]
+	// No restore is possible while another loop runs in the namespace.
 	if loop := s.steps.SteeringLoop(step.Group[position]); loop != step && loop.IsSteerable() {
 		return record.RefuseReplacement(loop.ID, step.Group[position])
 	}
@@ -238,8 +240,9 @@ func (s *State) releaseMessagesOf(step *loops.Step) {
 	}
 }
 
-// removeFailed removes a failed task of a step that ends. A message beyond the patterns of the
-// undo's token stays, like the step's other changes outside its group.
+// removeFailed removes a failed task of a step that ends. A message stays if the undo does not
+// restore its sender. A message beyond the patterns of the undo's token stays too, like the step's
+// other changes outside its group.
 func (s *State) removeFailed(step *loops.Step, task *record.Task) {
 	if step.UndoKeeps(task, s.tasks, s.Level) {
 		step.KeepFailed(task, s.rec)

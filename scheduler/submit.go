@@ -58,7 +58,8 @@ func (s *State) submit(cmd *record.Submit, by string) record.Result {
 	if s.steps.HasOpenLoop(cmd.ID) {
 		return refuseLoopID(cmd.ID)
 	}
-	// The submission is new. Check that it fits the work that exists.
+	// The submission is new. Catch up on the background operations that concern it, and then check
+	// that it fits the work that exists.
 	s.applyPendingFor(cmd)
 	if s.comesTooEarly(cmd) {
 		return record.Refuse(record.NotFound, "the task must follow another one, which does not exist")
@@ -489,7 +490,8 @@ func (s *State) joinPlacement(task *record.Task) {
 	demand.Needs = s.access.Tokens.NeedsOf(task)
 	demand.Avoid = s.health.Avoided(task)
 	demand.Pool = task.DeployedPool()
-	// The side tells whether a client waits for a deployed call. It is 0 for other tasks.
+	// The side tells whether a client waits for a deployed call. It is 0 for other tasks, which get
+	// their turns only from the level CommonTurns on.
 	if side := task.OwnSide(s.Level); side != 0 || s.Level >= since.CommonTurns {
 		demand.Turns = loops.TurnsIn(task, side, s.jobs.FindOpen(task.Job), s.steps.StepOf(task), s.Level)
 	}

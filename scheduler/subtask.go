@@ -46,6 +46,8 @@ type submitBatch struct {
 	duplicates map[string]string
 }
 
+// newBatch returns an empty batch. Its maxBytes is that of the report of a fast-path run, and
+// submitsAllowed replaces it by the limit for its task.
 func (s *State) newBatch() *submitBatch {
 	return &submitBatch{
 		s: s, maxBytes: loops.MaxUndeliveredBytes,
@@ -382,11 +384,11 @@ func (s *State) MessagesTo(namespace string, limit int) (due bool, failed []*rec
 	return due, s.tasks.FailedMessages(record.FailuresIn(namespace), limit, func(t *record.Task) bool { return t.Finished <= ns.Created })
 }
 
-// maxComparedMessages is the number of messages that OtherCode examines.
+// maxComparedMessages is the number of messages that MessageWithOtherProgram examines.
 const maxComparedMessages = 16
 
-// MessageWithOtherProgram returns the ID of a message that waits in the namespace of a client's call, and has
-// another program than that call. It returns "" if there is none.
+// MessageWithOtherProgram returns the ID of a message that waits in the namespace of a client's
+// call, and has another program than that call. It returns "" if there is none.
 func (s *State) MessageWithOtherProgram(call *record.Task) string {
 	if !call.CallsMethod() || call.Parent != "" || call.Deployment() != nil {
 		return ""

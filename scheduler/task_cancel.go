@@ -22,8 +22,8 @@ func (s *State) cancel(cmd *record.Cancel) record.Result {
 	return record.Result{Code: record.OK, Order: task.Order}
 }
 
-// cancelTask cancels a queued task at once. A running task is only asked to stop, and its attempt
-// can still succeed or fail.
+// cancelTask cancels a queued task at once, and also one that runs on a silent worker. Any other
+// running task is only asked to stop, and its attempt can still succeed or fail.
 func (s *State) cancelTask(task *record.Task) {
 	s.revokeSecond(task, "" /* cause */)
 	if task.State == record.Running && s.workers.Get(task.Worker).Silent() { // the worker would not answer

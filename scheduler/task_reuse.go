@@ -111,6 +111,8 @@ func (s *State) recordDuplicates(parent *record.Task, submits, children []*recor
 	for _, submitted := range submits {
 		unique := submitted.Options.UniqueOrNil()
 		sameID := func(child *record.Submit) bool { return child.ID == submitted.ID }
+		// Skip a submission that has no unique key, whose ID is already taken, or that creates a
+		// task.
 		if unique == nil || s.retention.HolderOf(submitted.ID, s.Level) != nil || slices.ContainsFunc(children, sameID) {
 			continue
 		}

@@ -46,7 +46,7 @@ func (s *State) startDelayed() {
 		s.DueTask = ""
 	}
 	s.pending.Lag = 0
-	s.delayed.DropIndex()
+	s.delayed.DropIndex() // frees the index that DelayedTasks.TimersIn may have built
 }
 
 // delayClock returns the log time up to which delays have ended: a task waits for its time exactly

@@ -239,7 +239,8 @@ func (b *submitBatch) admitTimer(timer *record.RestoredTimer, cmd *record.Submit
 	if !timer.IsValid(cmd.Namespace, s.Level) {
 		return record.Refuse(record.Invalid, "it is no timer of namespace %s", cmd.Namespace)
 	}
-	// A timer without a start time has become due since the backup, and must run.
+	// A timer without a start time has become due since the backup, and the client asks to run it,
+	// even if it has started before.
 	isDue := submission.Options == nil || submission.Options.At == 0
 	old := s.Task(submission.ID)
 	isSame := old != nil && old.Namespace == submission.Namespace && old.Job == "" && old.Link() == nil

@@ -243,7 +243,8 @@ func (s *State) extendSeries(ns *record.Namespace) {
 		// queues.
 		lacksTask := func(place *record.Namespace) bool { return i >= len(place.Tasks) || place.Tasks[i] != task }
 		isNext := len(task.Places) == len(first.Places) && !slices.ContainsFunc(first.Places, lacksTask)
-		// A suspect may have killed workers, and runs alone.
+		// A worker runs tasks by their Order, so an older task cannot follow. A task with many
+		// attempts is not assigned in advance. A suspect may have killed workers, and runs alone.
 		if !isNext || !task.SuitsSeries() || task.Order < previous.Order || task.Attempt >= maxInAdvance || task.Suspect(s.Level) {
 			return
 		}

@@ -152,6 +152,6 @@ func (s *State) reviewStranded() {
 	}
 	for _, task := range s.live.Where(func(t *record.Task) bool { return len(t.Places) > 0 && t.ShouldBeStranded(s.Level) }) {
 		s.dequeue(task)
-		s.takePlaces(task)
+		s.takePlaces(task) // marks the task as stranded, and gives it no places
 	}
 }

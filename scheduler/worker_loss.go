@@ -131,7 +131,7 @@ func (s *State) workerSilent(cmd *record.WorkerSilent) record.Result {
 		s.workers.BeginSilence(worker)
 	}
 	kept := s.recordAwaited(worker, cmd)
-	if !worker.Silent() { // nothing is left to wait for
+	if !worker.Silent() { // recordAwaited has left Awaited empty, so there is nothing to wait for
 		return s.workerLost(&cmd.WorkerLost)
 	}
 	s.workers.Changed(worker)

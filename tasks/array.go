@@ -104,8 +104,8 @@ func otherTypeAdvice(key string) string {
 	return fmt.Sprintf(`give the array the type of the variable, or delete that variable first with "farm remove NS %s"`, key)
 }
 
-// nothingSetError returns the first cause in the error of a view, because the other namespaces have
-// not failed themselves.
+// nothingSetError reduces the error of a view to the cause in its first failed namespace, and says
+// that no namespace has changed.
 func nothingSetError(err error) error {
 	if e, ok := errors.AsType[*NamespaceError](err); ok {
 		return fmt.Errorf("nothing was set: %w", e.Err)

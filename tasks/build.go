@@ -52,7 +52,8 @@ func (c *Client) Build(ctx context.Context, dir string, o BuildOptions) (*Progra
 	return &Program{*p}, nil
 }
 
-// chooseArchs returns the architectures for BuildOptions.Archs.
+// chooseArchs returns the architectures for BuildOptions.Archs. The list can have duplicates, which
+// the build ignores.
 func (c *Client) chooseArchs(ctx context.Context, archs []string) ([]string, error) {
 	if len(archs) == 0 {
 		s, err := c.Status(ctx)

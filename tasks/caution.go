@@ -95,7 +95,7 @@ func (p *retryPlan) objections(task *parkedTask) []string {
 		case code == caution.Refused:
 			// Nobody can accept this caution, so let the farm refuse the retry with its reason.
 			return followsDependency || !isStrict
-		case code == caution.Seen:
+		case code == caution.Seen: // a client may know of the failure
 			return followsDependency && !task.hasRun
 		case code == caution.Unique:
 			// Only the newest task with an unused key runs again.

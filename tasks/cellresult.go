@@ -22,7 +22,8 @@ func (i *Info) takeExact(unit []byte) {
 	}
 }
 
-// decodeValue is Decode for a task that has called no method.
+// decodeValue is Decode for a task that has called no method. It reads the exact value of a cell if
+// there is one, and otherwise the JSON.
 func (i *Info) decodeValue(v any) error {
 	if i.exact == nil { // an exact value would be complete, even if the JSON is missing
 		switch {

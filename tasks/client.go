@@ -400,6 +400,7 @@ func (c *Client) Cancel(ctx context.Context, id string) (*Info, error) {
 
 // List returns the tasks that match the filter: first the unfinished ones in the order of their
 // submission, then the finished ones, the newest first. It omits large results; Get returns them.
+// Without a positive Filter.Limit, it returns at most 100 tasks.
 func (c *Client) List(ctx context.Context, f Filter) ([]*Info, error) {
 	if f.Limit <= 0 {
 		f.Limit = 100

@@ -74,7 +74,8 @@ func encode(v reflect.Value, mode gotypes.Mode) (*sentValue, error) {
 	if mode == gotypes.Loose && v.IsValid() && gotypes.ReadsJSON(v.Interface()) {
 		mode = gotypes.Plain // the type has its own JSON, which is all that cells expect of the value
 	}
-	// A large value is encoded without a copy of its elements.
+	// A large slice of floats or bytes is encoded without a copy of its elements. For a type that
+	// does not allow this, EncodeInPlace returns nothing, so the size is 0.
 	if mode == gotypes.Exact {
 		sent := &sentValue{isUnit: true, mode: mode}
 		sent.data, sent.elements = codec.EncodeInPlace(v)
@@ -127,7 +128,8 @@ var warnings struct {
 	logged []string
 }
 
-// warnOnce logs a warning about a value, unless it is empty or the process has logged it before.
+// warnOnce logs a warning about a value, unless the warning is empty, the process has logged it
+// before, or maxWarnings is reached.
 func warnOnce(message string) {
 	if message == "" {
 		return

@@ -94,6 +94,7 @@ func (c *Client) checkFoldAlone(ctx context.Context, stored record.Job, foldsMor
 }
 
 // sameFold reports whether two maps have the same program or the same name of the fold's function.
+// If it cannot compare them, because a node cannot decode their tasks, it assumes that they do.
 func (c *Client) sameFold(ctx context.Context, a, b *foldUse) (bool, error) {
 	var in [4]*TaskInput
 	for i, task := range []*Info{a.begin, b.begin, a.last, b.last} {

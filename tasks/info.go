@@ -753,7 +753,8 @@ type Status struct {
 	Time time.Time
 
 	Security Security
-	// Problems has only those of the nodes unless Examined is true.
+	// Problems has only the problems of the nodes, unless the leader has looked for problems too.
+	// Examined reports whether it has.
 	Problems []Problem
 	Examined bool
 	// FileRoom is the number of bytes of programs and files that the farm can still store.

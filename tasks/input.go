@@ -96,7 +96,7 @@ func numberDecoder(j []byte) *json.Decoder {
 // jsonShape describes what JSON does to the values of a type.
 type jsonShape struct {
 	loss   error // names the first part that JSON cannot carry; nil if there is none
-	hasAny bool  // a part is an empty interface
+	hasAny bool  // a part is an interface
 	seen   []typeUse
 }
 

@@ -118,7 +118,7 @@ func (h *JobHandle) Failures(ctx context.Context) iter.Seq2[*InputError, error] 
 		}
 		job, err := h.Get(ctx)
 		if err == nil && job.State != "open" {
-			err = record.Incomplete(job.Incomplete)
+			err = record.Incomplete(job.Incomplete) // nil if the job has all its inputs
 		}
 		if err != nil {
 			yield(nil, fmt.Errorf("failures of job %s: %w", h.ID, err))

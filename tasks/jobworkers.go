@@ -102,6 +102,7 @@ func (j *Job) Suspects() (workers []string, retries int) {
 		}
 	}
 	retries = len(workers) + 1 // a job that has stopped early may not have met all broken machines
+	// Failed also counts the cancelled and the skipped tasks.
 	hasFailedInputs := j.Failed > j.Cancelled+j.SkippedTasks
 	isSpoiled := hasFailedInputs && j.Kind != string(kinds.Cell) && j.LeastRetries < retries
 	if !isSpoiled || len(workers) == 0 || len(workers) == len(j.Workers()) {

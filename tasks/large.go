@@ -138,7 +138,7 @@ func (n *Namespace) importItems(ctx context.Context, keys []string, items map[st
 // small values than fit into one change. Then the largest of them become chunks too.
 func selectImportChunks(keys []string, sizes []int) []bool {
 	const framingBytes, manifestBytes = 8, chunk.HashBytes + 8 // upper bounds for one item, in bytes
-	chunked := chunk.SelectChunked(sizes, 0)
+	chunked := chunk.SelectChunked(sizes, 0 /* namespaceBytes */)
 	var small []int // the items that are no chunks, but larger than a manifest
 	total := 0      // size of the change
 	for i, size := range sizes {

@@ -312,9 +312,9 @@ func loopNotices(record *api.Step) []string {
 }
 
 // deliverLastRound passes the results of a loop's parts, which are its tasks in the namespaces, to
-// a callback: those of the last round after a success, and otherwise the failed ones. If only some
-// results are left, that is an error, unless isResumed is set: the user has then accepted the
-// present state.
+// a callback: those of the last round after a success, and otherwise the failed ones. It is an
+// error if some parts have expired while another still has a value or output, unless isResumed is
+// set: the user has then accepted the present state.
 func (c *Client) deliverLastRound(ctx context.Context, record *api.Step, isResumed bool, deliver func(string, *Info, error)) (err error) {
 	var parts []*stepPart
 	for i, id := range record.Tasks {

@@ -9,7 +9,7 @@ import (
 
 // beginFold lets the farm execute the source of the fold in its namespace, so that its variables
 // have their initial values. If the map continues an earlier one with the same ID, beginFold
-// changes nothing. isNew reports that the job does not exist yet.
+// changes nothing. isNew reports that the map has a fold, and that its job does not exist yet.
 func (r *MapRun) beginFold(ctx context.Context, source string) (isNew bool, err error) {
 	spec := &r.spec
 	if spec.FoldNamespace == "" {

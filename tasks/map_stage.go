@@ -58,7 +58,8 @@ func (h *JobHandle) FirstCause(ctx context.Context, position uint64) (job string
 
 // firstFailure returns the wanted failure that explains most, or nil. An input that has failed by
 // itself comes before a skipped one, and that before a cancelled one, because one failure can
-// cancel the rest of its job.
+// cancel the rest of its job. Among equals, the lowest position wins. An error of the listing, such
+// as that farm no longer keeps some failures, is returned only if no wanted failure came before it.
 func (h *JobHandle) firstFailure(ctx context.Context, wanted func(*InputError) bool) (first *InputError, err error) {
 	rank := func(e *InputError) int {
 		switch {

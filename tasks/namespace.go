@@ -483,7 +483,9 @@ func (n *Namespace) change(ctx context.Context, verb string, msg *api.Call) (*ap
 	}
 	r, err := n.sendChange(ctx, msg)
 	if err == nil {
-		// A notice without a receiver is logged, unless the caller has asked to cancel the timers.
+		// The farm's answer can have a notice, for example about the timers of the namespace. If
+		// ctx has no receiver for warnings, log the notice, unless the caller has asked to cancel
+		// the timers.
 		isAskedFor := msg.GetDrop().GetCancel()
 		if notice := r.GetTask().GetNotice(); !warning.Tell(ctx, notice) && !isAskedFor {
 			warnOnce(notice)

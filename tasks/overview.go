@@ -31,8 +31,10 @@ type Overview struct {
 	RetryingTasks int // number of all such tasks
 
 	FailedJob string // the job that the problem of the failed tasks names, or empty
-	Answers   int    // number of failed tasks whose errors are answers; Tasks and Failures leave them out
-	Skipped   int    // number of tasks of pipelines whose inputs were skipped; Tasks and Failures leave them out too
+	// Answers is the number of failed tasks whose errors are regular answers, such as a "sold out"
+	// that a method has returned to its waiting caller. Tasks and Failures leave them out.
+	Answers int
+	Skipped int // number of tasks of pipelines whose inputs were skipped; Tasks and Failures leave them out too
 }
 
 // QueueActivity describes the tasks of a queue, now and in the last ten minutes.

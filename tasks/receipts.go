@@ -30,7 +30,8 @@ func (n *Namespace) withReceipts(ctx context.Context, c *Contents, page *api.Nam
 	return c, nil
 }
 
-// splitReceipts returns the chunks for one import. The manifest is nil without receipts.
+// splitReceipts cuts the receipts of one import into chunks. A random salt keeps them from sharing
+// chunks with other values; see chunk.Salt. The manifest is nil without receipts.
 func splitReceipts(receipts []byte) (*api.Manifest, []chunk.Chunk) {
 	if len(receipts) == 0 {
 		return nil, nil

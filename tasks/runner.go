@@ -218,7 +218,7 @@ func (r *runner) finish(a *assignment, out outcome) {
 		settled.cause = a.final.cause
 		r.agent.Finish(a.Attempt, attempts.Report{Complete: a.final.report(&settled)})
 	case out.err != nil && (errors.Is(a.cause, ErrDraining) || errors.Is(a.cause, ErrLost)):
-		// Another worker repeats the attempt, without a retry.
+		// Another worker repeats the attempt, which uses none of the task's retries.
 		r.agent.Return(a.Attempt)
 	default:
 		r.agent.Finish(a.Attempt, attempts.Report{Complete: out.report(a)})

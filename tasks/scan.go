@@ -70,8 +70,8 @@ const (
 	// renewHoldEvery is the time between the signs of life of a scan. Without one for 30 seconds, a
 	// node stops keeping the scan's values.
 	renewHoldEvery = 10 * time.Second
-	// releaseTimeout limits the wait for the end of a hold, which the node would otherwise end a
-	// minute later.
+	// releaseTimeout limits the wait for the end of a hold, which the node would otherwise end
+	// after 30 to 60 seconds without a sign of life.
 	releaseTimeout = time.Second
 )
 

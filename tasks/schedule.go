@@ -163,6 +163,8 @@ func (c *Client) HandOverSchedule(ctx context.Context, name, token string) (*Sch
 
 // RemoveSchedule removes a schedule. Its submitted tasks stay. Errors include ErrNotFound.
 func (c *Client) RemoveSchedule(ctx context.Context, name string) error {
+	// The removal itself succeeds for a missing schedule, so that it can be repeated. Only this
+	// read can return ErrNotFound.
 	if _, err := c.GetSchedule(ctx, name); err != nil {
 		return err
 	}

@@ -42,7 +42,8 @@ func warnAboutCancelled(ctx context.Context, cancelled map[source.Source]int) {
 // warnAboutLoss warns if a cancelled or removed task, which can be nil, is a timer or a reply that
 // its object will miss. condition ends the sentence, as in " unless you retry it".
 func warnAboutLoss(ctx context.Context, t *api.Task, condition string) {
-	// Its object has got the task, or has ended it.
+	// The object misses nothing if the task has succeeded. A final answer needs no warning either:
+	// the farm lets nobody retry such a task, for example because its object has ended it.
 	if State(t.GetState()) == Succeeded || t.GetFinalAnswer() {
 		return
 	}

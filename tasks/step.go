@@ -138,7 +138,7 @@ func (v *View) checkStep(ctx context.Context, t *Task, o *StepOptions) error {
 	case o.StoreEvery != 0:
 		return checkStoreEvery(o)
 	case v.messages != withMessages, o.Rounds != 0:
-		// Only a step from WithMessages needs the checks below.
+		// Only a step from WithMessages that is not a loop needs the checks below.
 		return nil
 	case o.Detach:
 		return fmt.Errorf("%w: a detached step waits for nothing; repeat it later with the same ID to wait for its messages", ErrInvalid)

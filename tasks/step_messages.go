@@ -164,8 +164,8 @@ func (s *step) reportMessages(ctx context.Context, v *View, report *StepReport) 
 	return err
 }
 
-// awaitMessages waits for the end of the messages of some tasks. With an error, it returns their
-// last known state.
+// awaitMessages waits for the end of the messages of some tasks. Unless allSucceeded is set, it
+// returns their present state without waiting. With an error, it returns their last known state.
 func (s *step) awaitMessages(ctx context.Context, ids []string, allSucceeded bool) (last Messages, err error) {
 	began := time.Now()
 	wait := messageWait{step: s.task.ID, began: began, lastRunnable: began}

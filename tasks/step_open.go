@@ -177,7 +177,7 @@ func (s *step) resumeFromReceipts(ctx context.Context, v *View, q *api.OpenStep)
 	return s.reopen(ctx, v, q)
 }
 
-// reopen sends the request of a resumed step. If the step includes its messages, the request has
+// reopen sends the request of a resumed step. If the step waits for its messages, the request has
 // the task, whose program and options the failed messages get for their next run.
 func (s *step) reopen(ctx context.Context, v *View, q *api.OpenStep) error {
 	if !v.includesMessages() {
@@ -285,7 +285,7 @@ func (s *step) reportInterruption(ctx context.Context) {
 	if !s.isRecorded || !s.mayExist {
 		return
 	}
-	_, _ = s.c.changeStep(ctx, s.task.ID, api.ChangeStep_INTERRUPT) // otherwise that command reports the cancelled parts
+	_, _ = s.c.changeStep(ctx, s.task.ID, api.ChangeStep_INTERRUPT) // after an error, the repeated call reports the cancelled parts
 }
 
 func (c *Client) changeStep(ctx context.Context, id string, change api.ChangeStep_Change) (*api.Step, error) {

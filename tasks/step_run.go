@@ -359,7 +359,8 @@ func (p *stepPart) confirmSkip() {
 	}
 }
 
-// skipNotices returns the line that names the namespaces in which a step was skipped, or nil.
+// skipNotices returns the line that names the namespaces in which a step was skipped. It returns
+// nil if there are none, and always with StepOptions.Resume.
 func (s *step) skipNotices() []string {
 	var skipped []string
 	var firstRanAt int64

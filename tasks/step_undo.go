@@ -60,8 +60,9 @@ func (v *View) Undo(ctx context.Context, step string) (restored []string, err er
 	return v.c.View(record.Namespaces...).restoreAll(ctx, plans)
 }
 
-// beginUndo lets the farm end the tasks of a step. If running parts are the obstacle, the error is
-// a *ViewError with their namespaces.
+// beginUndo lets the farm end the tasks of a step. If the running parts of a step that is no loop
+// are the obstacle, the error is a *ViewError with their namespaces. A loop, which has Rounds > 0,
+// gets the farm's own error.
 func (v *View) beginUndo(ctx context.Context, record *api.Step) (*api.Step, error) {
 	undone, err := v.c.changeStep(ctx, record.Id, api.ChangeStep_UNDO)
 	if !errors.Is(err, ErrConflict) || record.Rounds > 0 {

@@ -60,9 +60,10 @@ func (s *step) wasUndone(ctx context.Context) bool {
 	return mark != nil
 }
 
-// adoptSingleTask lets the task of a step in one namespace have the ID of the step itself. The same
-// command without --messages submits such a task, and the part must not run twice. The view can
-// have grown since.
+// adoptSingleTask gives one part the ID of the step itself, instead of an ID with a position. That
+// is the part in whose namespace a task with this ID exists, or the only part of a new step. A
+// command for one namespace without --messages submits such a task, and the part must not run twice
+// when the command is repeated with --messages or with more namespaces.
 func (s *step) adoptSingleTask(ctx context.Context) error {
 	t, err := s.c.findTask(ctx, s.task.ID)
 	beginsAlone := t == nil && len(s.all) == 1 && !s.hasBegun(ctx)
@@ -239,8 +240,9 @@ func (u *unrecordedUndo) precedes(versions []*api.Version) bool {
 	return oldest.Number == 1 || oldest.Made <= u.began
 }
 
-// markUndo gives the first request the ID by which a client recognizes an undone step without a
-// record, unless an earlier call has used it.
+// markUndo gives the first request in plans the ID undoTaskID(step), by which wasUndone recognizes
+// an undone step. It changes nothing if an earlier undo has used that ID. An element of plans is
+// nil if its namespace needs no change.
 func (c *Client) markUndo(ctx context.Context, step string, plans []*api.RestoreNamespace) error {
 	earlier, err := c.findTask(ctx, undoTaskID(step))
 	first := slices.IndexFunc(plans, func(p *api.RestoreNamespace) bool { return p != nil })

@@ -97,7 +97,7 @@ func (t *transaction) try(ctx context.Context) (done bool, err error) {
 	}
 	tx := newTx(ctx, t.c)
 	tx.readOnly = t.readOnly
-	tx.snapshot.wantsPin = t.tries > 0 // from the second try on, the node keeps the index of the reads
+	tx.snapshot.wantsPin = t.tries > 0 // a pin makes the node keep the versions that the try reads
 	tx.snapshot.mayHaveReserved = held != nil
 	t.tries++
 	began := time.Now()
@@ -311,8 +311,8 @@ func (a *Attempt) Tx(ctx context.Context) *Tx {
 		live.tx.attempt = live
 		live.tx.closed = live.isReported
 		live.tx.snapshot.task = a.Task
-		// A repeated attempt may hold its namespaces, and asks the node to keep the index of its
-		// reads.
+		// A repeated attempt may hold its namespaces, and asks the node to keep the versions that
+		// it reads.
 		live.tx.snapshot.mayHaveReserved = true
 		live.tx.snapshot.wantsPin = a.Number > 1
 	}

@@ -160,7 +160,7 @@ func (v *View) push(ctx context.Context, key string, from reflect.Value) error {
 // setEach sets a variable in each namespace to its value.
 func (v *View) setEach(ctx context.Context, key string, valueOf func(i int) *sentValue) error {
 	ctx, tell := collectNamedSets(ctx, v.id, key)
-	defer tell()
+	defer tell() // one notice for all namespaces that have already had the set with this ID
 	return v.together(ctx, func(i int, n *Namespace) error { return n.setValue(ctx, key, valueOf(i), &api.SetKey{}) })
 }
 

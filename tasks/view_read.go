@@ -32,9 +32,10 @@ func (v *View) scanVariable(ctx context.Context, key string, read func(*Scan) er
 func (v *View) eachValue(ctx context.Context, key string, fn func(i int, n *Namespace) error) error {
 	errs := make([]error, len(v.names))
 	err := v.scanVariable(ctx, key, func(s *Scan) error {
+		// A row counts as at most half of the limit, so two large rows can be read at once.
 		return s.pass(ctx, passOptions{maxRowBytes: viewReadBytes / 2}, func(r *Row) func() error {
 			errs[r.position] = fn(r.position, r.reader())
-			return func() error { return nil }
+			return func() error { return nil } // nothing is left to emit in the order of the rows
 		})
 	})
 	if err != nil {

@@ -44,7 +44,8 @@ func (v *View) hasRunningLoop(ctx context.Context) (bool, error) {
 	return len(m.steerable) > 0, err
 }
 
-// addSteering adds the loops of one answer to HalfRounds and steerable.
+// addSteering records which loops of one answer can show readers a part of a round (HalfRounds),
+// and which let other work wait for the end of a round (steerable).
 func (m *Messages) addSteering(list *api.MessageList) {
 	m.steerable = append(m.steerable, list.GetSteerable()...)
 	for _, id := range list.GetLoops() {
@@ -106,7 +107,7 @@ const rendezvousLimit = 24 * time.Hour
 func (c *Client) beginRendezvous(ctx context.Context, names []string) (*rendezvous, error) {
 	// A rendezvous names only the first namespace.
 	held, err := c.hold(ctx, &api.Commit{Id: NewID(), Reserve: names[:1], Rendezvous: true}, rendezvousLimit)
-	if held == nil {
+	if held == nil { // without an error, the farm has refused or ended the reservation
 		return nil, cmp.Or(err, fmt.Errorf("%w: the change has expired before it began: try again", ErrConflict))
 	}
 	r := &rendezvous{held: held, turns: make(chan struct{}, viewParallel), ended: make(chan struct{})}

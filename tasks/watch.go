@@ -159,7 +159,7 @@ func (w *watch) event(ctx context.Context, m *api.Event) (e Event, ok bool) {
 	case *api.Event_Task:
 		err := w.client.farm.Complete(ctx, m.Task)
 		if taskopts.IsAwaited(ctx) {
-			w.client.reportHeard(ctx, m.Task)
+			w.client.reportHeard(ctx, m.Task) // the farm then knows that a client has seen a failure
 		}
 		e.Task = newInfo(m.Task)
 		if err != nil {
@@ -176,7 +176,7 @@ func (w *watch) event(ctx context.Context, m *api.Event) (e Event, ok bool) {
 //
 // The yielded output has no gaps: if a piece is missing, outputAfter drops the later pieces, and
 // the finished task has the rest. But beyond MaxOutput the finished task has no more, and then the
-// output continues at the next line.
+// output continues at the next line. at is the position of the first byte of data.
 func (w *watch) outputAfter(key outputKey, at uint64, data []byte) []byte {
 	next := max(w.nextPosition[key], 1)
 	end := at + uint64(len(data))

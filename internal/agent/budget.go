@@ -283,8 +283,9 @@ func (a *Agent) enforceBudget() {
 	a.evict()
 }
 
-// scheduleEnforcement repeats enforceBudget for as long as a namespace is loaded or stored. The
-// caller must hold the lock.
+// scheduleEnforcement repeats enforceBudget for as long as a namespace is loaded or stored, or a
+// report with large changes is in transit. A draining worker sets no further timer. The caller must
+// hold the lock.
 func (a *Agent) scheduleEnforcement() {
 	budget := &a.budget
 	isNeeded := len(budget.reports) > 0 || slices.ContainsFunc(budget.claimed, (*Entry).isConverting)

@@ -57,7 +57,8 @@ type claim struct {
 }
 
 // Claim gives the process to an attempt until Release. heldBytes is the memory that the process has
-// measured for the attempt's namespace. The caller must hold the lock.
+// measured for the attempt's namespace. An attempt with a private namespace gets no claim, nor does
+// any attempt on a worker without a memory limit. The caller must hold the lock.
 func (e *Entry) Claim(attempt *attempts.Attempt, heldBytes int64) {
 	if e == nil || e.isClosed || attempt.Namespace == nil || e.agent.cfg.WorkingCopies.Offered == 0 {
 		return
@@ -222,7 +223,8 @@ func (a *Agent) entryOf(attempt *attempts.Attempt) *Entry {
 }
 
 // heapGoal returns the size below which the process should keep its heap: the memory that its work
-// needs, plus half of the memory that no attempt has planned to use.
+// needs, plus half of the memory that no attempt has planned to use. There is no goal unless the
+// operator has set --memory.
 func (e *Entry) heapGoal() int64 {
 	agent := e.agent
 	if !agent.cfg.WorkingCopies.IsStated {
@@ -238,7 +240,8 @@ func (e *Entry) heapGoal() int64 {
 }
 
 // refuseIfTooLarge refuses the attempt if its namespace alone exceeds the limit. It returns this
-// refusal or an earlier one, or nil.
+// refusal or an earlier one, or nil. While the code of the task runs before a store, the limit of
+// that task applies instead, so there is no new refusal.
 func (e *Entry) refuseIfTooLarge() error {
 	if e.phase == gcpace.Running && !e.isStoring {
 		return e.refusal
@@ -270,7 +273,7 @@ func (o oversized) Error() string { return o.cause.Reason }
 func (o oversized) Unwrap() error { return o.cause }
 
 // Refusal returns the *headroom.Error with which the budget has refused the present attempt, or
-// nil.
+// nil. It also ends the phase, so call it only after the process has answered or died.
 func (e *Entry) Refusal() error {
 	if !e.hasClaim() {
 		return nil

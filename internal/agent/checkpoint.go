@@ -31,7 +31,7 @@ func (a *Agent) SaveCheckpoint(ctx context.Context, attempt *attempts.Attempt, i
 }
 
 // SaveCheckpointFiles is like SaveCheckpoint, and saves a bundle together with data. It can also
-// fail to read the bundle.
+// fail to read the bundle. As long as the leader lacks the uploaded files, it uploads them again.
 func (a *Agent) SaveCheckpointFiles(ctx context.Context, attempt *attempts.Attempt, input uint32, data []byte, files *io.SectionReader) error {
 	for delay := TransferDelayMin; ; {
 		var reply *api.CheckpointReply

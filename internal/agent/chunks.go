@@ -63,7 +63,7 @@ func (a *Agent) WorkingCopyShortage(err error) string {
 	shortage, isRefusal := errors.AsType[*headroom.Error](err)
 	_, isOversized := errors.AsType[oversized](err)
 	switch {
-	case isOversized:
+	case isOversized: // it wraps a *headroom.Error, whose reason already names the worker's --memory
 		return shortage.Reason
 	case isRefusal:
 		return "the variables do not fit into " + a.cfg.WorkingCopies.OwnSetting + " (" + shortage.Reason + ")"

@@ -65,10 +65,11 @@ func (a *Agent) SetLacksMemory(attempt *attempts.Attempt, lacks bool) {
 }
 
 // FetchItems fetches the rest of large variables for a running attempt. It repeats failed transfers
-// until ctx ends or stop returns true. A lost chunk or a lack of memory is an error at once. For a
-// read of a deployed object it repeats no transfer, and returns ErrReadAgain. The caller must not
-// hold the lock.
+// until ctx ends or stop returns true. A lost chunk is an error at once. So is a lack of memory,
+// unless the attempt is in a store interval (see awaitRoom). For a read of a deployed object,
+// FetchItems repeats no transfer, and returns ErrReadAgain. The caller must not hold the lock.
 func (a *Agent) FetchItems(ctx context.Context, attempt *attempts.Attempt, items map[string]*attempts.LargeItem, stop func() bool) error {
+	// entry stands for the attempt's process in the worker's memory budget. It can be nil.
 	entry, err := a.beforeFetch(attempt, items, stop)
 	defer entry.afterFetch()
 	if err != nil {

@@ -24,7 +24,8 @@ const readCacheDivisor = 4
 var ErrReadAgain = errors.New("the worker cannot get this version of the object")
 
 // readSlots returns the number of reads that the worker announces in its Hello. It is 0 if the
-// worker cannot run reads. The caller must hold the lock.
+// worker cannot run reads: it runs no programs, cannot fetch chunks, or is meant to end after one
+// particular attempt (Config.IsLast). The caller must hold the lock.
 func (a *Agent) readSlots() uint32 {
 	if a.executors[kinds.Program] == nil || a.cfg.Chunks == nil || a.cfg.IsLast != nil {
 		return 0

@@ -16,6 +16,7 @@ import (
 // The caller must hold the lock.
 func (a *Agent) Dispatch() {
 	a.tracker.Evict(a.cfg.CacheBytes) // fits the namespaces into the cache
+	// The worker's own process borrows memory for working copies, which changes its memory limit.
 	a.applyLoan()
 	a.evict()      // fits the processes and the cache into the memory budget
 	a.startReads() // first, because a call of an object waits for the end of its reads' turn
@@ -84,7 +85,7 @@ func (a *Agent) startAttempts() {
 func (a *Agent) executorFor(attempt *attempts.Attempt) Executor {
 	kind := kinds.Of(attempt.Assign.Kind, attempt.Work.GetHandler()).Name
 	switch executor := a.executors[kind]; {
-	case a.outlasts(attempt):
+	case a.outlasts(attempt): // its stated duration reaches beyond the end of this worker
 		a.tracker.Decline(attempt)
 	case attempt.Work == nil:
 		a.failPermanently(attempt, "the worker cannot decode the task")

@@ -48,7 +48,8 @@ func (a *Agent) runUploads(ctx context.Context, lane attempts.Lane) {
 	}
 }
 
-// uploadInTurn calls upload unless ctx ends first. Large uploads take turns.
+// uploadInTurn calls upload. A large upload first waits for its turn, because the files of
+// checkpoints use that lane too, from other goroutines. It is skipped if ctx ends during that wait.
 func (a *Agent) uploadInTurn(ctx context.Context, lane attempts.Lane, upload func()) {
 	if lane == attempts.Large {
 		select {

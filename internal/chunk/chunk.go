@@ -152,7 +152,7 @@ const windowBytes = 64
 // the minimum.
 type rule struct {
 	minBytes, maxBytes int    // minimum and maximum length
-	threshold          uint64 // the threshold
+	threshold          uint64 // a rolling hash below this value ends the chunk
 }
 
 // ruleAt returns the rule of Cut for a chunk that begins at an offset in its value.
@@ -180,7 +180,8 @@ func (r rule) length(b []byte) int {
 func findEnd(b []byte, sum, threshold uint64) int {
 	i := 0
 	// Skip four bytes at a time while the chunk ends at none of them. That is faster, because their
-	// four hashes do not wait for each other. one, two and three are the hashes of as many bytes.
+	// four hashes do not wait for each other. The variables one, two and three hash only the first
+	// one, two and three of these bytes, without sum.
 	for ; i+4 <= len(b); i += 4 {
 		four := b[i : i+4 : i+4]
 		one := gear[four[0]]

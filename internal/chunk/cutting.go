@@ -37,6 +37,7 @@ const (
 	MaxLongBytes = 2 << 20
 )
 
+// The thresholds give the averages above: 2⁶⁴ divided by the threshold is 4 KiB and 256 KiB.
 var (
 	firstRule = rule{minBytes: MinFirstBytes, maxBytes: MaxFirstBytes, threshold: 1 << 52}
 	longRule  = rule{minBytes: minLongBytes, maxBytes: MaxLongBytes, threshold: 1 << 46}

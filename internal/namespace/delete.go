@@ -191,6 +191,7 @@ func loadedValueUses(key string, load Loader, match func(name string) bool) (boo
 // interfaces.
 func valueUses(key string, b []byte, match func(name string) bool) (bool, error) {
 	v, err := item.ParseVar(key, b)
+	// A variable with an Owner shares that variable's memory, and its own item has no value.
 	if err != nil || v.Owner != "" {
 		return false, err
 	}

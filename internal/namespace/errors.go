@@ -10,8 +10,8 @@ import (
 	"farm/internal/value/codec"
 )
 
-// Errors of a failed run. Together with the types below they are all reasons for a failed run. A
-// failed run leaves the namespace unchanged.
+// Errors of a failed run. The types below describe further reasons, and other files have more, such
+// as SubmitError. A failed run leaves the namespace unchanged.
 type (
 	// CompileError is returned when a cell does not compile. It has at most ten messages of the
 	// Go type checker, with positions line:col in the cell.

@@ -221,8 +221,8 @@ func (r *exportReader) bytes(limit int) []byte {
 }
 
 // Validate returns an error unless items are well-formed: known keys, readable values and existing
-// owners of shared memory. It does not check the source of declarations. Check does that, and the
-// worker that loads the items. It returns ErrCorrupt and *LimitError.
+// owners of shared memory. It does not check the source of declarations, which is left to Check and
+// to the worker that loads the items. Validate returns ErrCorrupt or *LimitError.
 func Validate(items Items) error {
 	parsed, err := parseItems(items)
 	if err != nil {

@@ -77,6 +77,7 @@ func (g Given) assignExisting(items Items, name string, variable item.Var) (assi
 	}
 	if g.mayCutArrays(items, variable) {
 		a, err := g.convertStrictly(items, name, variable)
+		// An empty assignment without an error leaves the value to the usual rules below.
 		if isDecided := err != nil || a.data != nil; isDecided {
 			return a, err
 		}

@@ -9,9 +9,9 @@ import (
 )
 
 // WatchFields records the fields that some receivers have in a namespace before a cell. A receiver
-// is a struct of a deployed program, whose fields are the variables. It serves farm's worker. The
-// function that it returns takes the items after the cell, and describes each variable that would
-// make the program's methods fail.
+// is a struct of a deployed program, whose fields are the variables. The returned function takes
+// the items after the cell, and describes each variable that would make the program's methods fail.
+// WatchFields is exported only for farm's worker.
 func WatchFields(before Items, receivers []string) (warnings func(after Items) []string) {
 	var objects []watchedObject
 	for _, name := range receivers {

@@ -116,7 +116,7 @@ func (s *typeScope) unsharedTypes(candidates map[string]bool, others Items) map[
 			return nil
 		}
 		data := v.Data
-		if v.Owner != "" {
+		if v.Owner != "" { // the variable shares memory, so the item of its owner has the data
 			owner := others[item.VarPrefix+v.Owner]
 			data = owner[len(VariableHead(owner)):]
 		}

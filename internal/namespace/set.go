@@ -91,6 +91,7 @@ func (g Given) Set(items Items, name string) (Delta, error) {
 	if !KnownEngine(g.Engine) {
 		return Delta{}, fmt.Errorf("%w: unknown engine %.100q", ErrBadValue, g.Engine)
 	}
+	// The namespace is empty (see Given.Engine), so the item with its engine replaces items.
 	header := g.engineItems()
 	d, err := g.set(header, name)
 	if err != nil {

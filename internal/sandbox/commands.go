@@ -175,7 +175,7 @@ func (p *pair) close() {
 }
 
 // abandon gives up a pair whose command has left a process that survives SIGKILL. In the sandbox,
-// the guard stays and keeps trying to kill that process.
+// the guard stays and keeps trying to kill that process. A Plain pair has no sandbox.
 func (p *pair) abandon() {
 	if p.protected.Plain {
 		_ = p.guard.Process.Kill()

@@ -15,7 +15,8 @@ import (
 
 // This file puts commands into the sandbox, in two steps. The guard makes the mounts, and gives up
 // its privileges. The supervisor inherits both, and adds the Landlock rules and the seccomp filter
-// of a command. sandbox_other.go has the stubs for other systems.
+// of a command. The broker (confine.Broker) decides the system calls that this filter cannot judge.
+// sandbox_other.go has the stubs for other systems.
 
 // guardAttr returns the attributes of a guard.
 func guardAttr(protected protection) *syscall.SysProcAttr {
@@ -111,6 +112,7 @@ func (s *confinedStarter) mayChange(path string) bool {
 	return !withinAny(path, access.ReadOnly) || withinAny(path, access.Writable)
 }
 
+// isPrivate reports whether a real path is in the current command's own folders.
 func (s *confinedStarter) isPrivate(path string) bool {
 	return withinAny(path, s.current.Load().Folders)
 }

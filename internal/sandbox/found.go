@@ -18,7 +18,7 @@ type foundPaths struct {
 // HideFound sets the real paths that later commands cannot reach besides CommandRules.Hidden. Paths
 // that do not exist have no effect. The paths in own are always hidden. The paths in others are
 // hidden only where mounts cover them, because Landlock would also keep commands from creating
-// entries in the folders above them.
+// entries in the folders above them. Both lists must be sorted.
 func (c *Commands) HideFound(own, others []string) {
 	if old := c.found.Load(); old != nil && slices.Equal(old.own, own) && slices.Equal(old.others, others) {
 		return
@@ -39,8 +39,8 @@ func outermost(paths, hidden []string) (kept []string) {
 	return kept
 }
 
-// foundHidden returns the found paths that a pair with or without mounts hides. Some of them may
-// not exist.
+// foundHidden returns the found paths that are hidden from a command whose sandbox does or does not
+// use mounts. Some of these paths may not exist.
 func (c *Commands) foundHidden(useMounts bool) []string {
 	f := c.found.Load()
 	switch {

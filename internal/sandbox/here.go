@@ -12,7 +12,7 @@ import (
 
 // Hides returns the hidden path that contains a path, or "".
 func (c *Commands) Hides(path string) string {
-	if c.plain {
+	if c.plain { // commands run without a sandbox
 		return ""
 	}
 	path = realPath(path)

@@ -34,9 +34,9 @@ func hasProjectGroup() bool {
 // command gets a denial, which Explain describes.
 func (c *Commands) wantsMounts(cmd Command) bool {
 	switch {
-	case c.plain || c.noMounts.Load():
+	case c.plain || c.noMounts.Load(): // there is no sandbox, or the system has refused mounts
 		return false
-	case !c.keepsGroups:
+	case !c.keepsGroups: // the user has no group that mounts would take away
 		return true
 	case cmd.MustCreate && c.protection(false).checkCanCreate(cmd.Dir) != nil:
 		// Without mounts, Start returns a *ClosedError. Its caller then runs the command in another

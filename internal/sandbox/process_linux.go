@@ -44,7 +44,7 @@ type Process struct {
 	granted   map[string]os.FileInfo // the folders of its grants at its start, by their paths
 	fileBytes int64
 	limits    Limits
-	plain     bool
+	plain     bool           // it runs without the sandbox, and so without a broker
 	reader    *procfs.Reader // closed at its end
 	done      chan struct{}
 	killed    sync.Once
@@ -190,6 +190,7 @@ func (p *Process) awaitKill(timeout time.Duration) {
 // itself, and that it has become the program. The second success shows as the end of the link.
 func (p *Process) launch(l *link, spec Program, rules confine.ProgramRules) (err error) {
 	confine.LowerPriority(p.cmd.Process)
+	// rules.Write begins with spec.Folders, whose first one is the working directory.
 	order := launcher.Order{Executable: spec.Path, Folder: rules.Write[0], Args: spec.Args, Env: spec.Env, Plain: p.plain, Limits: p.kernelLimits()}
 	if !p.plain {
 		if order.Plan, err = rules.Plan(p.Pid()); err != nil {

@@ -24,7 +24,8 @@ const (
 // startTimeout limits the time until a process in a role answers.
 const startTimeout = 30 * time.Second
 
-// maxLandlock lets tests imitate an older kernel.
+// maxLandlock limits the version of Landlock, so that tests can imitate an older kernel. 0 means no
+// limit.
 var maxLandlock int
 
 // init takes over a process that has a role. Package launcher has done that for its own role.

@@ -40,12 +40,12 @@ func (set Signals) expects(s syscall.Signal) bool {
 	return set.Has(s) && !onlyCleansUp
 }
 
-// Audience selects the processes of a command that get a warning.
+// Audience selects the processes of a command to which Tree.Warn sends its signal.
 type Audience int
 
 // The audiences.
 const (
 	WithHandler  Audience = iota // those that have a handler for the signal
 	FirstProcess                 // with or without a handler
-	AllButSrun                   // Slurm's srun would kill its step at once
+	AllButSrun                   // all but Slurm's srun, which would kill its job step at once
 )

@@ -36,7 +36,8 @@ func childAttr(s syscall.Signal) *syscall.SysProcAttr { return &syscall.SysProcA
 // notifyGuardDeath makes the channel of a supervisor receive guardEnded.
 func notifyGuardDeath(c chan<- os.Signal) { signal.Notify(c, guardEnded) }
 
-// newFamily returns the family of this process. Only plain commands can do without a subreaper.
+// newFamily returns the family of this process: its descendants, which it adopts as a subreaper. If
+// that fails, plain commands, which run without the sandbox, make do with the session.
 func newFamily(plain bool) (family, error) {
 	f, err := newDescendants()
 	if err != nil && plain {

@@ -53,6 +53,7 @@ func notifyGuardDeath(c chan<- os.Signal) {
 	}()
 }
 
+// newFamily returns the family of this process. Without a subreaper, that is always its session.
 func newFamily(bool) (family, error) { return newSession() }
 
 // dieOfEndingSignals ends this process after the first of the EndingSignals.
@@ -74,4 +75,6 @@ func reapAfter(cmd *exec.Cmd, ended func()) {
 	ended()
 }
 
+// permitsExec assumes that the file system of a folder lets its files run. Only sys_linux.go checks
+// the mount option noexec.
 func permitsExec(string) bool { return true }

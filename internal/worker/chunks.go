@@ -47,8 +47,8 @@ func (p crashableParts) Put(ctx context.Context, worker string, chunks []chunk.C
 const maxDeltaWithoutParts = 1 << 20
 
 // fetchInputs fetches the large results that an attempt needs: the inputs of a fold or message, and
-// the results of the tasks on which a cell depends. If the attempt ends first, ready is
-// false and res is its result.
+// the results of the tasks on which a cell depends. If the attempt is interrupted or a fetch fails
+// for good, ready is false and res is the attempt's result.
 func (e *cellExecutor) fetchInputs(p *process, cr *childRequest) (res result, ready bool) {
 	assign := cr.attempt.Assign
 	if len(assign.Feeds) > 0 { // a task in a pipeline
@@ -113,8 +113,9 @@ func (e *cellExecutor) fetchProducts(p *process, cr *childRequest) (res result, 
 	return result{response: &response{failure: failure}}, false
 }
 
-// fetch fetches a large result or message for a task. It repeats failed transfers. If the
-// attempt ends first, ready is false and res is its result.
+// fetch fetches a large result or message for a task. It repeats failed transfers. If the attempt
+// ends first, the value is lost or the worker lacks the memory for it, ready is false and res is
+// the attempt's result.
 func (e *cellExecutor) fetch(ctx context.Context, p *process, task string, m *api.Manifest, into proto.Message) (res result, ready bool) {
 	delay := agent.TransferDelayMin
 	for {

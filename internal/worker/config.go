@@ -48,7 +48,7 @@ const (
 // workingCopiesMachineDivisor applies to a worker with --own-memory, which limits the worker's own
 // process. That process can borrow from the memory that it offers to tasks, until its working
 // copies have a third of the machine's memory. workingCopiesDivisor gives the same limit to a
-// worker without that flag.
+// worker without that flag, whose Go runtime may use two thirds of the machine's memory.
 const workingCopiesMachineDivisor = 3
 
 // Limits limits the resources of attempts. A field that is zero has its default value.

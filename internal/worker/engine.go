@@ -311,6 +311,7 @@ func (resp *response) useLastResultAsValue() {
 
 // encodeSubmission returns submission i of a run as an encoded api.Submit.
 func encodeSubmission(req *request, submissions []namespace.Submission, i int) ([]byte, error) {
+	// Request returns a message even with an error, so the check of err can wait.
 	submit, err := subtask.Request(&submissions[i])
 	if req.defaultEngine != "" && taskopts.RunsCell(submit) {
 		submit.Work.DefaultEngine = req.defaultEngine

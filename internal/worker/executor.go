@@ -33,6 +33,7 @@ type cellExecutor struct {
 
 func newCellExecutor(shared runner.Shared, cfg Setup) *cellExecutor {
 	e := &cellExecutor{Base: runner.New(kinds.Cell, shared), cfg: cfg, startTokens: make(chan struct{}, cfg.MaxChildren)}
+	// The limit of open files allows as many extra children as idle processes of programs.
 	e.maxExtraChildren = openfiles.Current().Receivers()
 	return e
 }

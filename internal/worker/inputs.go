@@ -26,7 +26,9 @@ func (c *connection) nextInput() {
 // time can begin again.
 func (req *request) timeLimit(timeout time.Duration) (limit time.Duration, restarts int) {
 	switch {
-	case req.isTrial && req.yieldAfter == 0: // a large batch gets little time, and is divided if that is too little
+	// A trial is an early attempt of a large batch. Unless the batch stops by itself after
+	// yieldAfter, it gets little time, and is divided if that is too little.
+	case req.isTrial && req.yieldAfter == 0:
 		return min(timeout, mapjob.TrialTime), 0
 	case req.isMessage:
 		return timeout, len(req.furtherMessages)

@@ -120,6 +120,7 @@ func (p *process) readTrailingItems(resp *response) error {
 	}
 	resp.reservedBytes = p.link.ReserveMore(p.responseMemory, resp.reservedBytes, int64(total))
 	if total > 0 {
+		// The worker keeps all these bytes, and needs none only for a moment.
 		if err := p.budgetEntry.Receive(int64(total), 0); err != nil {
 			return err
 		}

@@ -209,6 +209,8 @@ func (c *connection) announcePhase(phase gcpace.Phase, held int64) (goal int64) 
 func (c *child) isBloated(asked allotment, held, stored int64) bool {
 	e, p := c.executor, c.process
 	justified := e.maxRemains(stored)
+	// The child holds too much, has mapped too much, or would give a task that asks for the same
+	// memory more than that.
 	return held > e.cfg.Limits.RecycleBytes+justified ||
 		p.meter.Bloated(p.mappable(asked, e.cfg.Limits)+justified, DefaultRecycleBytes+justified) ||
 		!p.meter.Suits(asked.memory, justified)
@@ -222,6 +224,7 @@ func (e *cellExecutor) suits(c *child, a *attempts.Attempt) bool {
 	if c.loadMode(a.Namespace) != loadAll {
 		return c.process.meter.Suits(memory, e.maxRemains(a.Namespace.ItemBytes))
 	}
+	// A child whose lastUse is 0 is unused, so it has neither an overhead nor remains.
 	return c.lastUse == 0 || (c.namespaceOverhead == 0 && c.process.meter.Suits(memory, 0))
 }
 

@@ -51,7 +51,7 @@ func repeatsArguments(w *api.Work) bool {
 }
 
 // attachArguments moves the arguments of the largest messages into chunks, until the subtasks fit
-// into a report.
+// into a report or no arguments are left. It does not fail if they are still too large then.
 func (e *cellExecutor) attachArguments(subtasks []*api.Submit) ([]chunk.Chunk, *outcome.Failure) {
 	return e.attachUntilFits(subtasks, namespace.MaxSubmissionBytes)
 }

@@ -94,6 +94,7 @@ func (e *cellExecutor) applyPatches(p *process, resp *response, cr *childRequest
 		return err
 	}
 	for key, patch := range resp.patches {
+		// Patch returns nil for a missing base too.
 		item := bases[key].Patch(patch.edits, cr.attempt.Cutting())
 		if item == nil || bases[key].Size() != patch.baseBytes {
 			resp.failure = &outcome.Failure{Kind: outcome.Internal, Message: fmt.Sprintf("the cell's process has sent an invalid change of %.64q", key)}

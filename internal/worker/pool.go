@@ -140,7 +140,7 @@ func (e *cellExecutor) serveChild(p *process) {
 	e.children = append(e.children, c)
 	p.budgetEntry = e.Agent.Open(c)
 	// The worker needs the memory for a large frame only while it decodes that frame.
-	p.link.Admit = func(bytes int64) error { return p.budgetEntry.Receive(0, bytes) }
+	p.link.Admit = func(bytes int64) error { return p.budgetEntry.Receive(0 /* kept */, bytes) }
 	if e.Closing() {
 		e.retire(c)
 	} else {
@@ -244,7 +244,7 @@ func (e *cellExecutor) release(c *child, res result) {
 	c.busy, c.checking = false, false
 	c.process.budgetEntry.Release(c.process.meter.IdlePrivate())
 	asksToRetire := res.response != nil && res.response.retireChild
-	if c.retired {
+	if c.retired { // retire has left the entry open, because the child was busy
 		c.process.budgetEntry.Close()
 	}
 	if res.death != nil || asksToRetire || c.process.meter.Exceeded() {

@@ -59,7 +59,8 @@ func (e *cellExecutor) finish(c *child, cr *childRequest, res result) {
 		c.recordLossForMemory()
 	}
 	e.release(c, res)
-	// The attempt must not fail because the child had died while it was idle, or must encode first.
+	// No code has run if the child had died while it was idle, or if it must encode its working copy
+	// first. The attempt then waits for a slot again, and does not fail.
 	hasNotRun := res.unsent || (cr.inStatefulProcess && res.asksToEncode())
 	switch {
 	case hasEncoded:
@@ -182,7 +183,7 @@ func (e *cellExecutor) buildReport(cr *childRequest, res result) attempts.Report
 		complete.Put, complete.Delete = nil, nil
 	case complete.Ending == api.Ending_SUCCESS:
 		report.Changes = res.response.changes(cr)
-		if e.cfg.Parts != nil {
+		if e.cfg.Parts != nil { // the worker can upload chunks, so large items travel that way
 			e.Agent.Lock()
 			smallBytes := attempt.Namespace.SmallBytes
 			e.Agent.Unlock()

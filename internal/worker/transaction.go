@@ -132,7 +132,8 @@ func fetchFailure(name namespace.ItemName, err error) *outcome.Failure {
 
 // fetchLargeItem returns a large item, or only its beginning. It repeats failed transfers until
 // the attempt ends. The error is chunk.ErrMismatch if the farm no longer has the value, which can
-// happen in a namespace that the transaction only reads.
+// happen in a namespace that the transaction only reads. A worker without Parts, and an invalid or
+// empty manifest, cause that error too.
 func (e *cellExecutor) fetchLargeItem(p *process, deadline time.Time, parts *api.Manifest, whole bool) (item []byte, err error) {
 	manifest, err := transfer.DecodeManifest(parts)
 	if err != nil || e.cfg.Parts == nil || len(manifest.Chunks) == 0 {

@@ -75,6 +75,7 @@ func agentConfig(cfg Setup, allowed parsedAllowance, log *slog.Logger) agent.Con
 		Offers: cfg.offer(), Host: hostHash(), WorkingCopies: cfg.workingCopyLimits(),
 		Has: slices.Sorted(slices.Values(slices.Concat(cfg.Has, allowed.capabilities()))),
 	}
+	// Without Parts, a worker cannot transfer large values, and announces none of these levels.
 	if cfg.Node != "" && cfg.Parts != nil { // the leader adds the levels only for workers outside the nodes
 		for level := uint64(firstAnnouncedLevel); level <= lastAnnouncedLevel; level++ {
 			c.Has = kinds.WithLevel(c.Has, level)

@@ -18,9 +18,10 @@ import (
 // other child. A stateful process becomes an ordinary child again by encoding its changes.
 // Otherwise it ends with its working copy.
 //
-// In three cases a stateful process encodes its changes instead of running an attempt: if the
-// attempt stores the working copy, if its code declares something, or if the child cannot give it
-// the right memory. The attempt then starts once more.
+// A stateful process encodes its changes instead of running an attempt if that attempt cannot leave
+// its changes in the engine (see mayKeep), as when it stores the working copy. It also does so if
+// the code declares something, if the child cannot give the attempt the right memory, or if the
+// child holds too much memory. The attempt then starts once more.
 
 // workingCopyState is the part of a child that concerns a working copy. The agent's lock guards it.
 type workingCopyState struct {

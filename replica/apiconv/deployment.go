@@ -140,7 +140,7 @@ func getDeployment(req *api.GetDeployment, by string) View {
 		desc := describeDeployment(version, Attachments)
 		desc.Description = version.Description
 		desc.Signatures = describeSignatures(version)
-		if req.Version == 0 {
+		if req.Version == 0 { // ServiceOf knows only the patterns of a present version
 			desc.Together = s.ServiceOf(version)
 		}
 		for _, d := range versions[index+1:] {

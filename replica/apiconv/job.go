@@ -130,7 +130,7 @@ func jobWithSpec(job *record.Job) (desc *api.Job, spec *api.JobSpec) {
 	return desc, spec
 }
 
-// JobCollector collects the newest jobs that have a given state. Use NewJobs.
+// JobCollector collects the newest jobs that have a given state. Use NewJobCollector.
 type JobCollector struct {
 	state   string
 	limit   int
@@ -138,14 +138,14 @@ type JobCollector struct {
 	indexes map[string]int // index of each job in jobs, by ID
 }
 
-// NewJobCollector returns a Jobs that collects up to limit jobs. If state is empty, it collects jobs in
+// NewJobCollector returns a collector for up to limit jobs. If state is empty, it collects jobs in
 // all states.
 func NewJobCollector(state string, limit int) *JobCollector {
 	return &JobCollector{state: state, limit: limit, indexes: map[string]int{}}
 }
 
-// A Jobs holds up to surplusFactor times its limit, plus surplusJobs, before it shrinks. So it
-// sorts its list only rarely.
+// A JobCollector holds up to surplusFactor times its limit, plus surplusJobs, before it shrinks. So
+// it sorts its list only rarely.
 const (
 	surplusFactor = 4
 	surplusJobs   = 1_000

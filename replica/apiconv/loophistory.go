@@ -101,8 +101,9 @@ func addLoopSpace(desc *api.Step, history *record.LoopHistory) {
 	}
 }
 
-// loopsBySpace describes the loops that a token sees and whose histories take the most space, the
-// largest first.
+// loopsBySpace describes the loops that a token sees and whose histories take the most space: by
+// the size of their files, and then of their output, the largest first. Once the list has
+// maxLoopListBytes, further loops come without the names of their namespaces.
 func loopsBySpace(s *scheduler.State, token *record.Token, onlyFinished bool, limit int) (list []*api.Step) {
 	size := 0
 	for _, id := range s.LoopsBySpace(token, onlyFinished, limit) {

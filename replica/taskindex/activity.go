@@ -93,6 +93,7 @@ func (r *reader) eachTally(first int64, fn func(offset int, t *tally)) {
 					continue
 				}
 				tallies := bucket.byQueue
+				// A reader with a token sees only some scopes. One without a token sees all tasks.
 				if r.token != nil {
 					tallies = bucket.byScope
 				}

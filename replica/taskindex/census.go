@@ -11,6 +11,9 @@ import (
 // The index does not follow unfinished tasks. A query that needs them uses a census: a snapshot of
 // all of them, grouped into classes. Taking a census reads each task, so queries share it for a
 // lifetime that grows with the number of tasks.
+//
+// A step is one call of reader.step, during which the state does not change. It counts at most
+// stepTasks tasks, and is unrelated to the steps of loops.
 
 const (
 	// censusAgePerTask is the time for which queries share a census, for each task in it. It is

@@ -19,14 +19,14 @@ import (
 type traits struct {
 	scope        record.Scope // the facts that decide who may see the task
 	state        record.TaskState
-	hasErrorText bool           // the task has an error or a cause, in which a search can find text
-	cause        string         // of a failed or retrying task, without details; a result of generalize
-	retrying     bool           // the task is unfinished, and an attempt has failed or several of its workers have ended
-	answered     bool           // the error is a result for which a caller has waited, and no problem
-	skipped      bool           // the task has failed only because an earlier job lacks results, and that job has the problem
-	source       source.Source  // why the task exists, such as a client or a schedule
-	hearing      source.Hearing // whether a client knows of the failure
-	caveat       caveat
+	hasErrorText bool            // the task has an error or a cause, in which a search can find text
+	cause        string          // of a failed or retrying task, without details; a result of generalize
+	retrying     bool            // the task is unfinished, and an attempt has failed or several of its workers have ended
+	answered     bool            // the error is a result for which a caller has waited, and no problem
+	skipped      bool            // the task has failed only because an earlier job lacks results, and that job has the problem
+	source       source.Source   // why the task exists, such as a client or a schedule
+	hearing      source.Hearing  // whether a client knows of the failure
+	caveat       caveat          // what an operator must know beyond the state
 	handling     record.Handling // whether a retry or a user has dealt with the failure
 	pooled       bool            // the scope has "*" in place of the names of the namespaces; see pool.go
 	wait         record.WaitReason
@@ -48,8 +48,6 @@ func scopeOf(t *record.Task) record.Scope {
 
 func traitsOf(t *record.Task, wait record.WaitReason) traits {
 	tr := traits{scope: scopeOf(t), state: t.State, hasErrorText: len(t.Causes) > 0, wait: wait}
-	// Circling means that so many workers have stopped during its attempts that the task may never
-	// end.
 	tr.retrying = !t.State.Final() && (t.Failures > 0 || t.Losses >= record.SuspectLosses || t.IsOftenCutShort())
 	if t.State == record.Failed || tr.retrying {
 		tr.hasErrorText = true
@@ -104,7 +102,8 @@ func (cs *classes) find(tr *traits) *class {
 	return cs.byKey[string(cs.key)]
 }
 
-// add counts a task, and returns its class.
+// add counts a task, and returns its class. It clears tr.cause if a new class would exceed
+// maxCauses.
 func (cs *classes) add(tr *traits) *class {
 	c := cs.find(tr)
 	if c == nil {

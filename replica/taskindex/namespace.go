@@ -30,7 +30,9 @@ func appendConcerns(hashes []propertyHash, t *record.Task) []propertyHash {
 	if !t.State.Final() {
 		return appendHash(hashes, concernProperty, t.SentFrom())
 	}
-	if t.State != record.Failed || t.Answered() { // everyday answers would push the real failures out of the list
+	// An error that a waiting caller has got as its answer is common, and would push the real
+	// failures out of the list.
+	if t.State != record.Failed || t.Answered() {
 		return hashes
 	}
 	if t.Parent != "" || t.Method() != "" { // a message from another task, or the call of a method

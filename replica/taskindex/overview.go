@@ -239,7 +239,8 @@ func (o *overviewBuilder) addFailedJob(failed *selection) {
 	o.out.FailedInJob = sc.count
 }
 
-// findNewest makes the newest selected task with the group's cause the example of the group.
+// findNewest makes the newest selected task with the group's cause the example of the group. A
+// group without a cause takes the newest selected task.
 func (o *overviewBuilder) findNewest(g *api.FailureGroup, failed *selection) {
 	withCause := &filter{token: o.token, hashes: appendHash(nil, causeProperty, g.Cause), until: math.MaxInt64}
 	sc := scan{filter: withCause, selection: failed, below: endOfTable}
@@ -248,7 +249,7 @@ func (o *overviewBuilder) findNewest(g *api.FailureGroup, failed *selection) {
 			g.Task, g.Newest, g.Message = p.id, p.finished, lastCause(t)
 			g.Method = t.Method()
 		}
-		return 0, false
+		return 0, false // the scan begins with the newest task, so its first match is enough
 	}
 	sc.run(o.reader)
 }

@@ -74,6 +74,7 @@ type queueCount struct {
 
 func (q *queueCount) addTasks(c *class, tasks uint64) {
 	switch {
+	// A failure is answered if a caller has waited for it as a result. That is no problem.
 	case c.state == record.Failed && !c.answered:
 		*q.Parked += tasks
 	case c.state == record.Running:

@@ -20,6 +20,9 @@ import (
 // request reads at most 2,000 records. If none has the text, the page is empty but has a cursor,
 // and the client must ask again. A count of all failed tasks needs no record, so one request
 // answers it.
+//
+// A step here is one short look at the state, during which the state cannot change (reader.step).
+// The census is a recent summary of all unfinished tasks, which many queries share.
 
 // MaxExamined is the number of tasks in which one request looks for a text.
 const MaxExamined = 2000
@@ -52,7 +55,7 @@ func (r *reader) search(request *api.SearchTasks) *api.Reply {
 		return apiconv.ErrorReply(api.Code_INVALID, "%v", err)
 	}
 	q := &searcher{reader: r, request: request, filter: f, limit: int(limit), cursor: from, list: &api.TaskList{}, listed: map[string]bool{}}
-	// Find out which of the two parts can have matching tasks.
+	// Find out which of the two parts, the unfinished and the finished tasks, can have matches.
 	isInFirstPart := from.finished.id == ""
 	live := isInFirstPart && !f.state.Final() && (f.cause == "" || f.retrying)
 	finished := (f.state == anyState || f.state.Final()) && f.waiting == "" && !f.retrying

@@ -69,7 +69,8 @@ func (st *stragglers) add(s *scheduler.State, t *record.Task, now int64) {
 	st.oldest = st.oldest[:min(len(st.oldest), maxStragglers)]
 }
 
-// stragglersOf returns the oldest stragglers of a job that the token sees.
+// stragglersOf returns the oldest stragglers of a job that the token sees. It returns none while
+// too few attempts have ended for a typical duration (see enoughResults).
 func (r *reader) stragglersOf(live *liveJob) (list []*api.Straggler) {
 	all := &live.stragglers
 	if all.count == 0 || all.finished.Attempts < min(live.running, enoughResults) {

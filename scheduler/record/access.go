@@ -178,7 +178,7 @@ func (t *Token) SeesWorker(properties []string) (visible []string, sees bool) {
 			visible = append(visible, properties[i])
 		}
 	}
-	return visible, kinds.HasHandlers(visible) // whether the list has a handler
+	return visible, kinds.HasHandlers(visible)
 }
 
 // CoversHandlers checks the handlers in a list of labels and handlers.

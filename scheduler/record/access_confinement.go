@@ -54,8 +54,8 @@ func (o *TaskOptions) Confinement() *Confinement {
 }
 
 // With returns the confinement of the subtasks that a worker with the given token submits. It adds
-// the patterns of that token, in place of any with the same name or content. c and the token can be
-// nil.
+// the patterns of that token, in place of any with the same name or content. Patterns that match
+// all namespaces only remove the old ones. c and the token can be nil.
 func (c *Confinement) With(token *Token) *Confinement {
 	// Only a token with the role "work" and with patterns of namespaces confines subtasks.
 	if token == nil || token.Role != RoleWork || len(token.Namespaces) == 0 {

@@ -326,7 +326,8 @@ func appendCount(b []byte, inputs uint64) []byte {
 // decodeCounted decodes a number of inputs and the command to which it belongs.
 func decodeCounted(r *wire.Reader) (Command, error) {
 	inputs, cmdType := r.Uint(), r.Byte()
-	// These prefixes come before CmdCounted in an encoded command, and never after it.
+	// appendCount writes no count of 0, and only one count. The other prefixes here come before
+	// CmdCounted in an encoded command, and never after it.
 	if inputs == 0 || cmdType == CmdCounted || cmdType == cmdParts || cmdType == cmdConditioned || cmdType == cmdFollowing {
 		return nil, wire.ErrCorrupt
 	}

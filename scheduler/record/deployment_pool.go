@@ -113,6 +113,7 @@ func (w *Worker) SlotHolders(now int64) (occupants []*Task) {
 	examined := map[*Deployment]bool{}
 	for _, task := range w.Tasks {
 		deployment, pool := task.Deployment(), task.Placing.Pool()
+		// A call with requirements has an ordinary slot, even if its deployment has a pool.
 		if deployment == nil || examined[deployment] || task.Requirements() != nil {
 			continue
 		}

@@ -46,8 +46,9 @@ const LastPosition = 1 << 63
 // not ordered they wait only for the task that begins the fold.
 func (j *Job) FoldsInTurn() bool { return j.Ordered || j.Begin != BeginDone || j.Waiting > 0 }
 
-// HoldsFold reports whether the job must not fold its next result: the fold has not begun, or
-// retried inputs still run that may come before that result, or may stop the job there.
+// HoldsFold reports whether the job must not fold its next result. There are three reasons: the
+// fold has not begun; retried inputs still run that may come before that result, or may stop the
+// job there; or the job is cancelled and drops its waiting results.
 func (j *Job) HoldsFold(level uint64) bool {
 	mayStop := j.Ordered && j.Stop.After > 0
 	awaitsRetried := j.Stop.Retried > 0 && (mayStop || j.KeepsPositions(level))

@@ -46,7 +46,7 @@ type Replacement struct {
 	Body []byte
 }
 
-// MaxReplacements is the number of tasks in one Replace.
+// MaxReplacements is the greatest number of Items in one Replace.
 const MaxReplacements = 1024
 
 // AppendTo implements Command.
@@ -111,11 +111,13 @@ func (j *Job) LacksEnd() bool {
 // WholeJobs.
 const foldAtAfterOldCancel = LastPosition - 1
 
-// BeginRound begins a retry of the job. newestOrder is the Order of the newest task.
+// BeginRound begins a retry of the job. newestOrder is the Order of the newest task. The retry can
+// replace only the tasks up to that one.
 func (j *Job) BeginRound(round, newestOrder, level uint64) {
 	if j.Cancelled && level >= since.WholeJobs {
 		j.Sealed, j.Resuming = !j.LacksEnd(), true // the job stays sealed only if it has all its inputs
-		// The position is lost, so the job folds in order when all tasks have ended.
+		// An old cancellation has overwritten FoldAt, the position of the next result to fold. So
+		// the job folds in order when all tasks have ended.
 		if j.FoldAt == foldAtAfterOldCancel {
 			j.FoldAt = 0
 		}

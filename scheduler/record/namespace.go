@@ -216,6 +216,7 @@ func (f *Fullest) Move(name string, from, to uint64) {
 // token is nil.
 func (f *Fullest) Usage(limitName string, token *Token) LimitUsage {
 	usage := Usage(limitName, 0, f.Limit)
+	// The mark below tells TestPurity that the order of the map cannot affect the result.
 	for name, used := range f.crowded { // only maxima
 		if token == nil || MatchesAny(token.Namespaces, name) {
 			usage.Add(name, used)

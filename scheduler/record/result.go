@@ -69,8 +69,8 @@ func NoRoom(format string, args ...any) Result {
 	return r
 }
 
-// RefuseTemporarily refuses a command because of a limit that other work has reached. It sets Passing. Unlike
-// NoRoom it does not set Full, so no node waits for a change.
+// RefuseTemporarily refuses a command because of a limit that other work has reached. It sets
+// Passing. Unlike NoRoom it does not set Full, so no node waits for a change.
 func RefuseTemporarily(format string, args ...any) Result {
 	r := Refuse(Limit, format, args...)
 	r.Passing = true

@@ -162,8 +162,8 @@ func (c *Hear) AppendTo(b []byte) []byte {
 	return wire.AppendUint(b, c.Order)
 }
 
-// RemoveTask removes a failed or cancelled task, or one with output files. A job keeps the records
-// of its failed and cancelled tasks.
+// RemoveTask removes a failed or cancelled task, or one with output files. If the job of the task
+// still needs its record, the record stays, but lists no longer show the failure.
 type RemoveTask struct{ ID string }
 
 // AppendTo implements Command.

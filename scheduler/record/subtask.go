@@ -98,8 +98,11 @@ func ReadSubmits(r *wire.Reader) ([]*Submit, error) {
 
 // Limits of chains.
 const (
-	MaxDepth        = 1000      // parents above a task without a namespace, below the level EndlessTimers
-	MaxMessageDepth = 1_000_000 // parents above any other task, such as a message of a simulation
+	// MaxDepth is the depth at which a timer restarts its count. Below the level EndlessTimers, it
+	// limits the parents above a task without a namespace, and below Transactions above any task.
+	MaxDepth = 1000
+	// MaxMessageDepth limits the parents in all other cases, as for a message of a simulation.
+	MaxMessageDepth = 1_000_000
 )
 
 // DepthAllowed checks that the chains of a task's submissions are not too long.

@@ -41,14 +41,15 @@ func (t *Task) Sending() *Sending {
 }
 
 // KnowsSender reports whether the sender is recorded. It is false for a message from below the
-// level OrderedMessages, even if that message has got a Sending since, for its Place.
+// level OrderedMessages, even if that message has got a Sending since, for its Place. A recorded
+// sender without a namespace has an empty From, but no undo restores it, so Stays is true.
 func (s *Sending) KnowsSender() bool { return s.From != "" || s.Stays }
 
 // Route names the namespaces of a message's sender and of its receiver.
 type Route struct{ From, To string }
 
 // Route returns the namespaces of the sender and the receiver of a message. Messages with the same
-// route keep their order.
+// route keep their order. A task without a namespace has the zero route.
 func (t *Task) Route() Route {
 	if t.Namespace == "" {
 		return Route{}

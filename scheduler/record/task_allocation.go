@@ -20,7 +20,8 @@ const AllocationNeed = NeedLabel + "slurm-options="
 // drains from the start of it.
 const OwnAllocationNeed = NeedLabel + "slurm-allocation=own"
 
-// RunsOneAttempt reports whether a worker would return each attempt that it gets in advance.
+// RunsOneAttempt reports whether a worker runs only one attempt in its life (OwnAllocationNeed).
+// Such a worker would return each further attempt that it gets in advance.
 func (w *Worker) RunsOneAttempt(level uint64) bool {
 	return level >= since.SingleAttempts && w.Slots == 1 && slices.Contains(w.Has, OwnAllocationNeed)
 }

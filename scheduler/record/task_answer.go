@@ -3,10 +3,10 @@ package record
 import "farm/internal/work/source"
 
 // An error that a deployed method returns to a waiting client is the answer to that client. The
-// task fails, but nobody has to repair anything: it is not parked, and its worker is not to blame.
-// The table of package source decides which failures are answers, and which others a client may
-// know. This file gives that table the facts about the caller of a task. Its result is the
-// "hearing" of a failure, which says who knows of it.
+// task fails, but nobody has to repair anything: it is not parked (kept for a retry or a removal),
+// and its worker is not to blame. The table of package source decides which failures are answers,
+// and which others a client may know. This file gives that table the facts about the caller of a
+// task. Its result is the "hearing" of a failure, which says who knows of it.
 
 // callerTraits is the set of the facts about the caller of a deployed method. The call stores them,
 // because it outlasts its token.

@@ -38,7 +38,8 @@ type EarlierAttempt struct {
 // removes the oldest ones first.
 const MaxEarlierBytes = 256 << 10
 
-// KeepOutcome stores the outcome of the current attempt before the next one.
+// KeepOutcome stores the outcome of the current attempt before the next one. It ignores an outcome
+// that is empty or exceeds MaxEarlierBytes.
 func (t *Task) KeepOutcome(outcome []byte, level uint64) {
 	if level < since.KeptOutcomes || len(outcome) == 0 || len(outcome) > MaxEarlierBytes {
 		return

@@ -50,7 +50,8 @@ func (r *Requirements) ForPlacement() placement.Requirement {
 	return placement.Requirement{Amounts: r.Amounts, Duration: r.TotalDuration()}
 }
 
-// Requirements returns the greater requirements of a live task and its deployment, or nil.
+// Requirements returns the requirements of a live task, each raised to that of its deployment. It
+// returns nil if neither has any.
 func (t *Task) Requirements() *Requirements {
 	if t.Options == nil {
 		return nil
@@ -147,6 +148,7 @@ func (t *Task) RecordNeededTime(worker *Worker, p *placement.Placement, at Momen
 		return
 	}
 	options := t.Options
+	// The attempt is counted in CutShort already, so InVain is 0 only if it has saved a checkpoint.
 	if hasSavedCheckpoint := options.CutShort.InVain == 0; hasSavedCheckpoint {
 		// The task continues from there, so the length of the attempt says nothing about the rest.
 		options.Needed, options.CutShort.Insists = 0, false

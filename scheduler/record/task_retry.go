@@ -26,7 +26,8 @@ import (
 type Retry struct {
 	ID      string
 	Request string // ID of the client call; repeating the last one of a task changes nothing
-	// Selected means that a filter has chosen the task, so that a final answer stays. It needs the
+	// Selected means that a filter has chosen the task, as in a retry in bulk. Step then refuses
+	// the tasks that only a retry by ID may repeat; see Task.AnswerIsFinal. Selected needs the
 	// level FinalAnswers.
 	Selected bool
 }
@@ -42,8 +43,9 @@ func (c *Retry) AppendTo(b []byte) []byte {
 	return wire.AppendString(b, c.Request)
 }
 
-// StartOfRetry returns the NotBefore of a finished task that becomes live again. After the first
-// attempt that field has only the end of a backoff.
+// StartOfRetry returns the NotBefore of a finished task that becomes live again. A task that has
+// ended before its start time keeps that time if its source says so, as for a timer. All other
+// tasks get 0, and can start at once: after an attempt, NotBefore is only the end of a backoff.
 func (t *Task) StartOfRetry(at Moment) int64 {
 	isEarly := !t.hasStarted() && t.NotBefore > at.Now // the task has ended before its start time
 	if at.Level >= since.KeptStarts && isEarly && t.Source().KeepsStart() {

@@ -201,7 +201,7 @@ func (t *Task) RecordNamedFiles(named chunk.Hash) {
 }
 
 // EndsReuse reports whether a task ends the reuse of the earlier ones with the same work, even if
-// it does not succeed.
+// it does not succeed. The reason is that even a failed run can have replaced their output files.
 func (t *Task) EndsReuse(level uint64) bool {
 	// Folder is set if the task runs in the folder of its client.
 	return level >= since.NamedFiles || t.Options.Folder() != ""
@@ -224,6 +224,7 @@ type JobReuse struct {
 // ReusingVersion is the prefix of JobReuse.Inputs in the record of a job with JobReuse.Asked.
 const ReusingVersion = 41
 
+// append encodes the fingerprint without Terms and RanAt, which have their own tags in the options.
 func (f *WorkFingerprint) append(b []byte) []byte {
 	b = wire.AppendBytes(wire.AppendBytes(b, f.Sum[:]), f.Declared[:])
 	b = wire.AppendBool(b, f.KeepsFiles)

@@ -124,9 +124,11 @@ func readRestoredTimers(r *wire.Reader) (list []RestoredTimer) {
 	return list
 }
 
-// IsValid reports whether a task could have set the timer in a namespace.
+// IsValid reports whether a task or a client could have set the timer in a namespace. Only a call
+// of a method that the namespace has sent to itself, without a unique key, can have a name.
 func (rt *RestoredTimer) IsValid(namespace string, level uint64) bool {
 	submit := rt.Task
+	// The ID of a subtask begins with the ID of its first ancestor and a slash.
 	root, _, _ := strings.Cut(submit.ID, "/")
 	hasValidID := ValidID(root, level) && (submit.ID == root || DerivedFrom(&Task{ID: root}, submit.ID))
 	canHaveName := rt.Own && rt.Subtask && submit.CallsMethod() && ValidID(rt.Name, level) && submit.Options.Unique == nil

@@ -37,7 +37,7 @@ type Sharing struct {
 	Condition Condition // the condition of the last wait
 	Granted   bool      // the task is a reservation that holds its namespaces
 	Barred    []string  // tokens whose workers must not get the task
-	InAdvance bool      // it was assigned while an earlier one of its series ran
+	InAdvance bool      // assigned while an earlier task of its series ran (transaction_series.go)
 }
 
 func (s *Sharing) append(b []byte) []byte {

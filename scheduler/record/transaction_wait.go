@@ -86,9 +86,9 @@ func (t *Task) GuardIn(name string) uint64 {
 func (t *Task) IsMessage() bool { return t.Parent != "" && t.Namespace != "" }
 
 // PassesWoken reports whether the task would overtake an older task in the queue of a namespace
-// that has waited for a channel, and has been woken. After MaxConflicts conflicts of the task, the
-// older task counts only if one of the task's namespaces has woken it. A busy import could
-// otherwise wake the older task during each attempt.
+// that has been woken after it waited to send to a full channel or to close one. After MaxConflicts
+// conflicts of the task, the older task counts only if one of the task's namespaces has woken it. A
+// busy import could otherwise wake the older task during each attempt.
 func (t *Task) PassesWoken(ns *Namespace) bool {
 	yieldsToAll := !t.hasManyConflicts()
 	for _, other := range ns.Tasks[ns.Running:] {

@@ -94,15 +94,15 @@ const (
 	hostFailedAttempt // the host follows
 )
 
-// Hold tells which workers a task avoids besides those that pause for its work. A task that has
-// failed before is "held" while it waits for a better worker than the free ones.
+// Hold tells which workers a task avoids besides those in a quarantine or cooldown for its work. A
+// task that has failed before is "held" while it waits for a better worker than the free ones.
 type Hold uint8
 
 // The holds.
 const (
 	NotHeld    Hold = iota
 	HeldByWork      // the workers with marks for its work
-	HeldByTask      // if all workers have marks: the workers on which the task itself has failed
+	HeldByTask      // also the workers on which the task itself has failed
 )
 
 var noFailedAttempts FailedAttempts // never changed
@@ -153,7 +153,7 @@ func (f *FailedAttempts) WasUnfit(worker string) bool {
 	return slices.ContainsFunc(f.List, func(attempt FailedOn) bool { return attempt.Unfit && attempt.Worker == worker })
 }
 
-// BeginRound lets a retry try all workers again.
+// BeginRound forgets which workers were unfit, so that a retry can try all workers again.
 func (f *FailedAttempts) BeginRound() {
 	f.Unfit = 0
 	for i := range f.List {

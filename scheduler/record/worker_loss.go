@@ -30,9 +30,9 @@ func (w *Worker) Begun(tasks []*Task, began []AttemptRef, guess bool) (begun []*
 	// taken counts the tasks so far in the ordinary slots, and in each deployment's own.
 	taken := map[placement.Pool]int{}
 	for _, task := range tasks {
-		o := task.Placing.Pool()
-		taken[o]++
-		mayHaveSlot := guess && taken[o] <= w.Place.SlotsIn(o)
+		pool := task.Placing.Pool()
+		taken[pool]++
+		mayHaveSlot := guess && taken[pool] <= w.Place.SlotsIn(pool)
 		if isNamed[AttemptRef{Task: task.ID, Number: task.Attempt}] || mayHaveSlot {
 			begun = append(begun, task)
 		}
@@ -293,7 +293,7 @@ func (t *Task) DropResumable() {
 }
 
 // A task is circling if stopping workers keep cutting its attempts short, so that it may never
-// finish. These are the numbers of such attempts from which it counts as circling.
+// finish. These are the numbers of such attempts from which [Task.IsOftenCutShort] reports that.
 const (
 	CirclingInVain = 3   // in a row, if none of them has saved a checkpoint
 	CirclingAtAll  = 100 // in all, because a checkpoint is no proof of progress
@@ -307,8 +307,8 @@ type CutShort struct {
 	Insists bool  // the task waits for a worker with the time in Timing.Needed
 }
 
-// IsOftenCutShort reports whether so many workers have stopped during the attempts of the task that it may
-// never finish.
+// IsOftenCutShort reports whether so many workers have stopped during the attempts of the task that
+// it may never finish.
 func (t *Task) IsOftenCutShort() bool {
 	c := t.Timing().CutShort
 	return c.InVain >= CirclingInVain || c.All >= CirclingAtAll

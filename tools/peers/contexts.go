@@ -137,7 +137,7 @@ func (s *settings) compareSteps(ctx context.Context, steps []step, peer stepper,
 }
 
 // measureSteps runs the command of a contender in a new folder, and returns one figure for each
-// step.
+// step. The figure is 0 for a step that the contender does not measure.
 func (s *settings) measureSteps(ctx context.Context, c stepper, steps []step) ([]float64, error) {
 	dir, err := os.MkdirTemp(s.dir, "")
 	if err != nil {

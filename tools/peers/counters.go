@@ -52,7 +52,7 @@ type counters struct {
 }
 
 // measure returns the calls per second of each load. A first pass creates the objects, and is not
-// timed.
+// timed. It is an error if a counter does not end with the number of its additions.
 func (c counters) measure(ctx context.Context, loads []load) (rates []float64, err error) {
 	defer httpClient.CloseIdleConnections()
 	for _, l := range loads {
@@ -75,7 +75,7 @@ func (c counters) measure(ctx context.Context, loads []load) (rates []float64, e
 		for object, answers := range sums {
 			added := len(answers)
 			if l.method == readMethod {
-				added = 1
+				added = 1 // only the creation has added to the counter
 			}
 			if counted := slices.Max(answers); counted != added {
 				return nil, fmt.Errorf("%s%d has counted %d of %d calls", l.name, object, counted, added)

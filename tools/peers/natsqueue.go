@@ -65,6 +65,7 @@ func measureNATS(ctx context.Context, parent string, inFlight int) (f taskFigure
 		return f, context.Cause(ctx)
 	}
 	tasks := float64(len(times))
+	// CPU is the processor time of the servers, in seconds per 10,000 tasks.
 	return taskFigures{PerSecond: tasks / time.Since(begun).Seconds(), Median: median(times), CPU: (cluster.seconds() - before) / tasks * 10_000}, nil
 }
 

@@ -27,8 +27,8 @@ func (k nodeKind) folder() string {
 	return ".farm"
 }
 
-// startNodes starts a farm in the contender's folder. The caller must stop the processes, also
-// after an error.
+// startNodes starts a farm in the contender's folder, or nothing for ownNodes. The caller must stop
+// the processes, also after an error.
 func (c contender) startNodes(ctx context.Context, kind nodeKind) ([]*exec.Cmd, error) {
 	switch kind {
 	case devNodes:

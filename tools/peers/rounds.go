@@ -25,7 +25,9 @@ var loopSteps = []step{
 
 // timedLoop is a loop that runs for some seconds. Its figure is the mean time of a round.
 type timedLoop struct {
-	Type, Cell     string
+	// Type is the type of the objects. Cell, if set, is a file with a cell that runs in its place.
+	Type, Cell string
+	// Size is the number of rows of a Plate, or of floats in a message. compareRounds sets Seconds.
 	Size, Seconds  int
 	WithoutRay     bool // Ray's figure is 0
 	StoresEachTask bool // as with --store-every 1ms

@@ -66,7 +66,8 @@ func (t *templates) isDirectMessage(subtask *api.Submit) bool {
 }
 
 // runsLikePart reports whether a message can run with the code, the grants and the files of the
-// loop's parts. Its ID must also begin with the loop's ID, because the call replaces it.
+// loop's parts. Its ID must also begin with the loop's ID, because a direct message carries no ID,
+// and so would lose one that the sender has chosen.
 func (t *templates) runsLikePart(subtask *api.Submit) bool {
 	for _, need := range subtask.Needs {
 		// A need for a feature level does not keep a message from the fast path.

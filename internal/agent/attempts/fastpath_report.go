@@ -63,8 +63,8 @@ func (m *member) isCancelled() bool {
 	return m.reporter != nil && m.reporter.State == Waiting && m.reporter.stopRequested
 }
 
-// stopCallIfCancelled ends the call of a member whose reporting task is cancelled. The member can
-// be nil.
+// stopCallIfCancelled ends the call of a member whose reporting task is cancelled. If the call has
+// not started, it returns that task to the leader, and drops the member. The member can be nil.
 func (t *Tracker) stopCallIfCancelled(m *member) {
 	if m == nil || !m.isCancelled() {
 		return

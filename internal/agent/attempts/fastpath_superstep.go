@@ -101,7 +101,8 @@ func (t *Tracker) beginSuperstep(run *fastPath, batch *superstep.Batch) {
 	beginsRound := batch.Superstep == 0
 	for _, m := range run.members {
 		if beginsRound {
-			// The old report needs no release, because files would have ended the run.
+			// The old report needs no release, because a report with files ends the run after
+			// its round.
 			m.report, m.voted = Report{}, false
 		}
 		if beginsRound || len(m.inbox) > 0 {
@@ -197,6 +198,7 @@ func (t *Tracker) answerIfDone(run *fastPath) {
 }
 
 // exitWith records a reason to leave the fast path, unless the run already has a stronger one.
+// A greater Exit is a stronger reason.
 func (f *fastPath) exitWith(e superstep.Exit) { f.exit = max(f.exit, e) }
 
 // sendAnswer sends an answer only on the stream that has brought the batch. A later stream can lead

@@ -105,7 +105,8 @@ func (ns *CachedNamespace) insert(a *Attempt) {
 }
 
 // placeInNamespace adds an attempt to the queue of its namespace. It returns false if the
-// worker lacks the version of the namespace on which the attempt builds.
+// worker lacks the version of the namespace on which the attempt builds, or cannot read the items
+// that the leader has sent.
 func (t *Tracker) placeInNamespace(a *Attempt) bool {
 	assign := a.Assign
 	ns := t.namespaces[assign.Namespace]
@@ -154,7 +155,8 @@ func (t *Tracker) placeInNamespace(a *Attempt) bool {
 }
 
 // load sets the content of a namespace to the one that the leader sent. It returns false if
-// the leader sent only a delta and the worker lacks the version on which it builds.
+// the leader sent only a delta and the worker lacks the version on which it builds, or if the
+// manifest of an item is invalid.
 func (t *Tracker) load(ns *CachedNamespace, assign *api.Assign) bool {
 	load := assign.Load
 	delta := ItemDelta{Put: make(map[string][]byte, len(load.Items))}

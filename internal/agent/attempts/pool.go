@@ -39,7 +39,8 @@ func (t *Tracker) poolOf(a *Attempt) *Pool {
 	return p
 }
 
-// queueFor returns the queue in which an attempt waits for its slot.
+// queueFor returns the queue in which an attempt waits for its slot. For a pooled attempt, it also
+// updates the number of slots of the pool.
 func (t *Tracker) queueFor(a *Attempt) *slotQueue {
 	if !a.Pooled {
 		return &t.lanes.laneOf(a).queue

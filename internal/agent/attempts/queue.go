@@ -198,8 +198,9 @@ func (t *Tracker) ReturnWaiting(before time.Time) {
 // isLate reports whether a wait has begun before a time. The zero time makes every wait late.
 func isLate(since, before time.Time) bool { return before.IsZero() || since.Before(before) }
 
-// returnLate is the part of ReturnWaiting for the candidates of one queue. Store intervals owe the
-// queue owedSlots slots, so as many of its first candidates get laneWait as extra time.
+// returnLate is the part of ReturnWaiting for the candidates of one queue. The first owedSlots
+// candidates only wait for slots that store intervals have borrowed, so these candidates get
+// laneWait as extra time.
 func (t *Tracker) returnLate(q *slotQueue, before time.Time, owedSlots int) {
 	takeLaneWait := func() time.Duration {
 		if owedSlots <= 0 {

@@ -152,7 +152,8 @@ func (t *Tracker) DropCopy(ns *CachedNamespace, cause string) {
 }
 
 // EvictCopies removes the copies that are old, or that exceed a number of bytes. The newest copy
-// can have any size. The leader learns of the removal with its next read.
+// can have any size, and a copy with running or waiting reads always stays. The leader learns of
+// the removal with its next read.
 func (t *Tracker) EvictCopies(limit int64, now time.Time) {
 	reads := &t.reads
 	for e := reads.recent.Back(); e != nil; {

@@ -29,9 +29,9 @@ type reads struct {
 	hasTimedWait bool // a wait for a turn can end without a further event
 
 	copies  map[string]*readCopy
-	recent  list.List // of *readCopy, the most recently used one first
-	bytes   int64
-	fetches []*CachedNamespace
+	recent  list.List          // of *readCopy, the most recently used one first
+	bytes   int64              // size of all copies
+	fetches []*CachedNamespace // copies with missing content, until TakeCopyFetches
 }
 
 // IsRead reports whether the attempt is a read. A read has no task, and ends with FinishRead.

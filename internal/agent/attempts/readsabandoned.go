@@ -59,6 +59,7 @@ func (t *Tracker) endBlockingAbandonedReads() (needsTimer bool) {
 			continue
 		}
 		c := read.readCopy
+		// Further reads of the object wait, and it already uses half of the slots for reads.
 		crowdsObject := len(c.waiting) > 0 && !c.isLarge() && !t.isBelowHalf(c)
 		isSlotNeeded := (lacksSlot || crowdsObject) && !read.inSpareSlot
 		if !isSlotNeeded && !t.delaysSameObject(read) { // it is in nobody's way
@@ -122,6 +123,7 @@ func (r *reads) setSpare(read *Attempt, isSpare bool) {
 // and reads of that object then wait for its end.
 func (a *Attempt) blocksLargeObject() bool { return a.readCopy.current == a && a.readCopy.isLarge() }
 
+// delaysCall reports whether a call of the same object waits for the end of a read.
 func (t *Tracker) delaysCall(read *Attempt) bool {
 	ns := t.namespaces[read.readCopy.Name]
 	return read.blocksLargeObject() && ns != nil && len(ns.queue) > 0
@@ -142,7 +144,8 @@ func (t *Tracker) delaysSameObject(read *Attempt) bool {
 	return read.blocksLargeObject() || holdsWantedUnits
 }
 
-// keepsWaitingFor reports whether all waiting reads of a copy let an abandoned read run on.
+// keepsWaitingFor reports whether an abandoned read is within its grace period, and all waiting
+// reads of its object let it run on. c is the object's copy for reads.
 func (c *readCopy) keepsWaitingFor(read *Attempt, now time.Time) bool {
 	ran := now.Sub(read.Started)
 	isUrgent := func(waiting *Attempt) bool {

@@ -13,6 +13,10 @@ import (
 //
 // For example, parcel-* fills four slots with slow reads. acct-* can still run two reads at a time,
 // and parcel-* starts no further read until it is below two itself, or a slot is free.
+//
+// The reads of an object run on a copy of its committed namespace, a readCopy. A copy either runs
+// its reads apart from the object's calls, or takes turns with these calls (see readturns.go). A
+// read whose caller has left is abandoned, and can move to a spare slot (see readsabandoned.go).
 
 const (
 	// minReadSlots lets even a worker with one slot answer quick reads beside a slow one.

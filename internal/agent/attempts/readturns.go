@@ -25,6 +25,8 @@ import (
 // many. The reads of a small object with a cache always run apart; its executor sets
 // CachedNamespace.ReadsApart.
 //
+// A "copy" below is a readCopy: the committed version of an object, with its waiting reads.
+//
 // Turns only save memory and time. A read on any other process would give the same answer.
 
 const (
@@ -101,7 +103,8 @@ func (r *reads) haveTurn(name string) bool {
 	return c != nil && c.hasTurn
 }
 
-// takeTurn gives the turn to the waiting reads of a copy, unless a call comes first.
+// takeTurn gives the turn to the waiting reads of a copy, unless a call comes first. If the reads
+// should no longer wait for the calls, it starts the first read apart.
 func (t *Tracker) takeTurn(c *readCopy, start func(*Attempt) Execution) {
 	if c.nextCall != nil && c.nextCall.State == Waiting {
 		if !t.waitsForCalls(c) {

@@ -119,6 +119,7 @@ func (t *Tracker) sendReport(a *Attempt) {
 		t.send(a)
 		return
 	}
+	// An attempt that has left the unsettled list was undone, so its report must not be sent.
 	if isUndone := !slices.Contains(a.Namespace.unsettled, a); isUndone {
 		t.returnUndone(a)
 		return
@@ -166,10 +167,12 @@ func (t *Tracker) send(a *Attempt) bool {
 // If no work has arrived since the last sent report, the further reports wait until the queue is
 // empty. 100 cells then need two messages instead of seven.
 func (t *Tracker) mayDelayReport(a *Attempt) bool {
+	// In a series of transactions, the next one (the follower) may be waiting for this commit.
 	blocksSeries := a.waitsForCommit && a.follower != nil
 	if a.urgent || blocksSeries {
 		return false
 	}
+	// Each report that already waits needs one more attempt in the backlog.
 	neededBacklog := minBacklog + t.delayedReports
 	if a.uploaded {
 		neededBacklog-- // the next attempt has left the queue during the upload

@@ -19,7 +19,7 @@ const maxSeriesBytes = 16 << 20
 // itemOverhead is the size of an item in a message without its key and value.
 const itemOverhead = 16
 
-// receiveShared gives a transaction its namespaces.
+// receiveShared gives a transaction its namespaces, and sets Base to the sum of their versions.
 func (a *Attempt) receiveShared(shared *api.Shared) {
 	a.Shared, a.Base = shared, 0
 	for _, ns := range shared.Namespaces {

@@ -77,7 +77,8 @@ func New(out Outbox, slots int) *Tracker {
 
 // ---- a new stream ----
 
-// FillHello adds the attempts to the first message of a stream.
+// FillHello adds the attempts to the first message of a new stream. It also drops the pieces of a
+// fast-path batch that the previous stream has left incomplete.
 func (t *Tracker) FillHello(h *api.Hello) {
 	t.fastPaths.stream++
 	t.fastPaths.pieces = superstep.Joiner{}
@@ -218,9 +219,10 @@ func (t *Tracker) assign(assign *api.Assign) bool {
 		a.receiveShared(assign.Shared)
 	}
 	switch {
+	// The worker takes no further work, or the next api.Hello could not list all its attempts.
 	case t.Draining && !t.staysInDrain(a), t.nameBytes > MaxNameBytes:
 		t.Return(a)
-	case assign.Shared.GetFollows() != nil: // a transaction in a series
+	case assign.Shared.GetFollows() != nil: // a transaction that continues an earlier one (series.go)
 		t.awaitPredecessor(a, t.attempts[keyOf(assign.Shared.Follows)])
 	case a.Namespace == nil:
 		t.pushNew(t.queueFor(a), candidate{attempt: a})
@@ -324,6 +326,7 @@ func (t *Tracker) stop(a *Attempt) {
 	a.stopRequested = true
 	switch a.State {
 	case Waiting:
+		// An attempt that stands in for a call of the fast path stays, and that call is stopped.
 		if !t.stopCalls(a) {
 			t.Return(a)
 		}

@@ -11,7 +11,7 @@ import (
 // report. The tracker queues these uploads, and the agent makes them.
 
 // SmallUploadBytes is the greatest size of a Small upload, and of all that TakeUploads returns
-// together.
+// together. A Large upload is returned alone.
 const SmallUploadBytes = 16 << 20
 
 // Lane is a queue of uploads. Small uploads have their own, so that they never wait for a large
@@ -55,7 +55,8 @@ func (a *Attempt) Upload() Upload { return Upload{Chunks: a.report.Chunks, Files
 
 func (r *Report) hasUpload() bool { return r.Chunks != nil || r.Files != nil }
 
-// uploadInherited adds the chunks that earlier versions also have to the upload.
+// uploadInherited extends the upload by the chunks that earlier versions of the values share. The
+// worker uploads these chunks only if the farm misses any.
 func (r *Report) uploadInherited() {
 	r.Chunks = append(r.Chunks, r.inherited...)
 	r.inherited = nil

@@ -296,8 +296,8 @@ func (a *Attempt) spoilsWorkingCopy(r *Report) bool {
 }
 
 // Encoded adds the changes that the process of a running attempt has encoded to the working copy.
-// The attempt has run no code. It waits again, and can then run in any process. See
-// ItemDelta.SplitLarge.
+// The attempt has run no code. It waits again, and can then run in any process. The executor calls
+// changes.SplitLarge beforehand, without a lock, because hashing takes time.
 func (t *Tracker) Encoded(a *Attempt, process Process, changes ItemDelta, now time.Time) {
 	if wc := a.Namespace.workingCopy; wc != nil && wc.statefulProcess == process {
 		wc.statefulProcess = nil

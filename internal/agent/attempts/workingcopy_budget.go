@@ -38,7 +38,7 @@ func (t *Tracker) TakenFromOffer() int64 {
 	return t.LoadedBytes
 }
 
-// PinnedShare returns the part of TakenFromOffer that only a store can free.
+// PinnedShare returns the part of TakenFromOffer that only the store of a loop can free.
 func (t *Tracker) PinnedShare() int64 {
 	if t.Limits.isApart {
 		return t.Loan()
@@ -55,7 +55,8 @@ func (t *Tracker) Shed(bytes int64) {
 	}
 }
 
-// ShedRunning frees the old variables of an attempt that has begun to store.
+// ShedRunning drops the chunks of the namespace of an attempt that has begun to store its changes,
+// although that attempt still runs. It does nothing for a read.
 func (t *Tracker) ShedRunning(a *Attempt) {
 	if !a.IsRead() {
 		t.dropChunks(a.Namespace)
@@ -63,8 +64,8 @@ func (t *Tracker) ShedRunning(a *Attempt) {
 }
 
 // Shrink tries to free the given number of bytes, beginning with the namespace that was unused for
-// the longest time. A namespace with large variables only loses their chunks, so its process stays
-// valid.
+// the longest time. A namespace that consists mostly of large variables only loses their chunks, so
+// its process stays valid. Any other one is evicted, unless it is in use or in store intervals.
 func (t *Tracker) Shrink(bytes int64) {
 	limit := t.LoadedBytes - bytes
 	for e := t.recent.Back(); e != nil && t.LoadedBytes > limit; {

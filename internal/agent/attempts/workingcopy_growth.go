@@ -6,10 +6,10 @@ package attempts
 // process has not measured could be new variables. If these would not fit, each process collects
 // its garbage after its next task, and measures itself exactly.
 //
-// For example, a worker with 1,000 MiB permits 450 MiB of variables, and a loop has 400 MiB. Its
-// stateful processes collect once they have 50 MiB more than they have measured. Garbage then goes
-// back to the system. Real growth shows in Report.Held, and addShortageToReport makes the loop
-// store.
+// For example, a worker with 1,000 MiB permits 450 MiB of variables (workingCopyPercent), and a
+// loop has 400 MiB. Its stateful processes collect once they have 50 MiB more than they have
+// measured. Garbage then goes back to the system. Real growth shows in Report.Held, and
+// addShortageToReport makes the loop store.
 
 // runtimeBytes is about the part of Report.Held that the Go runtime and the engine use for
 // themselves.

@@ -6,9 +6,9 @@ import (
 	"slices"
 )
 
-// A working copy is work, so the worker's memory budget (package agent) never evicts it. The
-// tracker makes the loop store while the working copies and their largest store still fit into that
-// budget, and into two further limits:
+// A working copy holds rounds that exist nowhere else, so the worker's memory budget (package
+// agent) never evicts it. The tracker makes the loop store while the working copies and their
+// largest store still fit into that budget, and into two further limits:
 //
 //   - A process has each variable twice, encoded and decoded. So the variables of all working
 //     copies get workingCopyPercent of the memory that the worker offers, less what other tasks
@@ -30,7 +30,7 @@ const (
 	// leave a tenth of the offer for garbage and for the processes themselves.
 	workingCopyPercent = 45
 	// LargeWorkingCopyBytes is the size from which a namespace takes more memory than its process
-	// does. Executors have further places for the processes of such working copies.
+	// does. For such working copies, executors allow more processes than usual.
 	LargeWorkingCopyBytes = 4 << 20
 	// ReserveBytes is the most memory that a worker takes for its namespaces beyond its --memory.
 	// The budget uses half of it. The rest is for the worker's own process, its unused children,

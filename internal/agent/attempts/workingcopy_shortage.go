@@ -42,11 +42,12 @@ func (s *roundSize) add(round uint64, ns *CachedNamespace) int64 {
 // has store intervals. The caller has already applied the task's changes to the namespace.
 func (t *Tracker) addShortageToReport(a *Attempt, step *api.StepPlace) {
 	switch report, ns := a.report.Complete, a.Namespace; {
+	// The working copy is lost, and this worker has recorded why.
 	case report.Ending == api.Ending_DRAFT_LOST && a.InStoreInterval() && a.storeInterval == t.workingCopies.lostStoreInterval:
 		report.Shortage = t.workingCopies.lostBecause
 	case report.Ending != api.Ending_SUCCESS:
 		return // other failures say nothing about memory
-	case a.stores:
+	case a.stores: // a store reports no shortage, but its size counts in later estimates
 		ns.changedBytes = max(ns.changedBytes, a.report.Changes.bytes())
 	case a.InStoreInterval():
 		report.Shortage = t.shortageOf(t.workingCopies.open)
@@ -80,15 +81,15 @@ func (t *Tracker) shortageOf(bytes int64) string {
 }
 
 // shortageWith is shortageOf for a given size of the largest store.
-func (t *Tracker) shortageWith(bytes, changing int64) string {
+func (t *Tracker) shortageWith(bytes, largestStore int64) string {
 	maxPinned, _ := t.Limits.pinnedLimit()
 	switch {
 	case t.Limits.Offered > 0 && bytes > t.variableLimit():
 		return t.describeOfferShortage(bytes)
 	case maxPinned > 0 && t.workingCopies.pinned > maxPinned:
 		return t.describeOwnShortage()
-	case t.Limits.IsStated && t.peakOf(bytes, changing) > t.Limits.Plan():
-		return t.describeStoreShortage(bytes, changing)
+	case t.Limits.IsStated && t.peakOf(bytes, largestStore) > t.Limits.Plan():
+		return t.describeStoreShortage(bytes, largestStore)
 	case t.Awaited > 0 && t.workingCopies.open > 0:
 		return fmt.Sprintf("another namespace waits for %d MiB of its --memory of %d MiB", t.Awaited>>20, t.Limits.Offered>>20)
 	}

@@ -12,7 +12,7 @@ import "slices"
 // All running stores must fit into the cache together.
 //
 // A store waits only while another store is under way. It never waits just for tasks of ordinary
-// rounds, because these can take longer than a drain.
+// rounds, because these can take longer than a draining worker has left to save its working copies.
 func (t *Tracker) mayEncode(a *Attempt) bool {
 	mem, bytes := &t.workingCopies, a.Namespace.variableBytes()
 	mustWait := mem.storeBytes+bytes > mem.cacheBytes && slices.ContainsFunc(mem.stores, (*Attempt).Stores)

@@ -236,7 +236,7 @@ func (o *Outbox) Answer(encoded superstep.Encoding) {
 	o.signal()
 }
 
-// Withdraw removes a request that was not sent yet.
+// Withdraw removes a checkpoint request that was not sent yet.
 func (o *Outbox) Withdraw(request *api.CheckpointRequest) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -382,7 +382,8 @@ func (o *Outbox) flush() {
 	o.signal()
 }
 
-// isEmpty reports whether nothing is waiting.
+// isEmpty reports whether neither a report nor anything urgent is waiting. Starts of attempts and
+// small output that only wait for sendDelay do not count.
 func (o *Outbox) isEmpty() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()

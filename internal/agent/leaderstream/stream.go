@@ -77,7 +77,8 @@ type Connection struct {
 	// Fatal reports whether an error makes further streams pointless. Nil means that no
 	// error does.
 	Fatal func(error) bool
-	// Failed receives the error of each stream after which Run opens another one. It can be nil.
+	// Failed receives the reason for the end of each stream, unless Fatal reports that error. This
+	// includes a stream that Close or the context of Run has ended. Failed can be nil.
 	Failed func(error)
 
 	closed  chan struct{}

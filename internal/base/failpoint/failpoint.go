@@ -12,7 +12,7 @@
 //	stall   block the goroutine forever
 //	slow    block the goroutine for 150 ms
 //
-// The actions error, full and slow also apply to every later pass, as if a disk had failed.
+// The actions other than kill also apply to every later pass, as if a disk had failed.
 //
 // A test whose nodes run in its own process uses Hold instead of the variable.
 package failpoint

@@ -20,11 +20,11 @@ var deathSignal = func() (signal int32) {
 	return signal
 }()
 
-// SetTimerSlack sets the timer slack of all threads of this process to at least d. The monitor
-// thread exists before any code of the program runs. So SetTimerSlack sets the slack and then
-// replaces the process by a new run of the program, with the same process ID, arguments and
-// open files. Call it before anything else. It returns if the slack is already large
-// enough, or if it cannot be set; the process can then continue.
+// SetTimerSlack sets the timer slack of all threads of this process to at least d. Only new threads
+// inherit the slack, and the monitor thread of Go's runtime exists before any code of the program
+// runs. So SetTimerSlack sets the slack and then replaces the process by a new run of the program,
+// with the same process ID, arguments and open files. Call it before anything else. It returns if
+// the slack is already large enough, or if it cannot be set; the process can then continue.
 func SetTimerSlack(d time.Duration) error {
 	_, restarted := os.LookupEnv(restartedVariable)
 	if err := os.Unsetenv(restartedVariable); err != nil || restarted {

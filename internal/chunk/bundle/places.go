@@ -132,7 +132,8 @@ func (p places) claim(origin Origin, e Entry, sum contentSum) {
 }
 
 // place returns the name of an entry in the tree, or "" if the tree has that file already. If the
-// name is taken, it records the conflict in the delivery.
+// name is taken, it records the conflict in the delivery, unless Origin.Replaces lets a file take
+// the place of the earlier file. The entries of a failed origin go below FailedFolder.
 func (p places) place(origin Origin, e Entry, sum contentSum, delivery *Delivery) string {
 	if origin.Failed {
 		return path.Join(FailedFolder, origin.Folder, e.Name)

@@ -72,7 +72,7 @@ func FoldInputs(assign *api.Assign, outcome *api.Outcome, part *api.InputRange) 
 		if len(result) == 0 || !mapjob.InPart(part, i) { // a failed input has an empty result
 			continue
 		}
-		if lacksJSON[i] {
+		if lacksJSON[i] { // the outcome has the placeholder null, which is not the value
 			result = nil
 		}
 		assign.Results = append(assign.Results, result)

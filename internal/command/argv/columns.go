@@ -15,6 +15,7 @@ func (t *Template) Columns(all []string) []string {
 			continue
 		}
 		// Braces without a column are an error, unless they are doubtful and resemble no column.
+		// Doubtful braces can be the syntax of another program, as in {print $1}.
 		indexes := row.find(p)
 		if len(indexes) == 0 && (p.form != doubtful || row.spellingAdvice(p) != "") {
 			return all

@@ -149,7 +149,7 @@ func (in input) missingColumnError(p piece) error {
 	return fmt.Errorf("the input has no column %q, only %s; write {%s} if the command needs the text %[3]s", name, in.placeholders(), p.text)
 }
 
-// placeholders lists the first columns for a message.
+// placeholders lists the columns as placeholders for a message, and cuts a long list short.
 func (in input) placeholders() string {
 	return fmt.Sprintf("%.200q", "{"+strings.Join(in.columns, "}, {")+"}")
 }

@@ -310,7 +310,8 @@ type word struct {
 }
 
 // Expand returns the arguments for an input, which is any JSON value. number is its position,
-// counted from 1. If the line does not need an input, null and an empty input add no argument.
+// counted from 1. If the line does not need an input, null and an empty input add no argument. An
+// input from FailingInput replaces the whole line by a command that prints its cause and fails.
 func (t *Template) Expand(input json.RawMessage, number int64) ([]string, error) {
 	if args := failingLine(input); args != nil {
 		return args, Check(args)

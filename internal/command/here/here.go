@@ -17,8 +17,11 @@
 //
 // For the scheduler, each task requires a label, its need, that is unique to its job. Every worker
 // counts as having that label until it ends an attempt as Elsewhere, which it does if Open finds
-// another folder. A worker calls Open before each attempt. A command that starts a local farm first
-// puts the jobs of earlier commands on hold, and the nodes admit workers only after that.
+// another folder. A worker calls Open before each attempt.
+//
+// A local farm can have unfinished jobs with --here from earlier commands. A command that starts
+// such a farm first puts these jobs on hold, except detached ones. The nodes admit workers only
+// after that, so the old jobs cannot write to the user's folder unasked.
 package here
 
 import (

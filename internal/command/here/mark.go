@@ -14,7 +14,8 @@ import (
 	"farm/internal/api"
 )
 
-// This file is the client's side: it creates and removes marks.
+// This file is the client's side: it creates and removes marks. A mark is a small file by which
+// workers recognise the folder of a job with --here, and on which they take their locks.
 
 const (
 	ignoreName = ".gitignore"
@@ -24,7 +25,8 @@ const (
 )
 
 // Create marks a folder for a job, and returns the description for workers, in which the caller
-// must still set Env. The folder must be an absolute path.
+// must still set Env. The folder must be an absolute path. If the folder cannot take the mark, the
+// mark goes into the home folder, or else into the temporary folder.
 func Create(folder string, owner Owner) (*api.Here, error) {
 	mark, err := createMark(folder, owner)
 	inside := err == nil
@@ -137,7 +139,8 @@ func syncFolder(path string) {
 	}
 }
 
-// keepFromGit tells git to ignore the folder of the marks.
+// keepFromGit tells git to ignore the folder of the marks. Its file .gitignore also has the locks
+// of the command lines, so all users must be able to open it.
 func keepFromGit(marks string) {
 	path := filepath.Join(marks, ignoreName)
 	if _, err := os.Lstat(path); err != nil {

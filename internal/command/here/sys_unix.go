@@ -44,7 +44,8 @@ func tryLock(f *os.File, offset, length int64) (bool, error) {
 }
 
 // lockByteAndTestRange takes a shared lock of the byte at the offset, and reports whether no other
-// byte in the range [start, end) has a lock.
+// byte in the range [start, end) has a lock. The byte must be neither the first nor the last of
+// the range, because a length of 0 means "to the end of the file" for a lock.
 func lockByteAndTestRange(f *os.File, offset, start, end int64) (bool, error) {
 	if err := unix.FcntlFlock(f.Fd(), setLock, &unix.Flock_t{Type: unix.F_RDLCK, Start: offset, Len: 1}); err != nil {
 		return false, err

@@ -27,7 +27,8 @@ const (
 	R_PROFILE_USER R_ENVIRON_USER PERL_LOCAL_LIB_ROOT GOROOT GOPATH CARGO_HOME RUSTUP_HOME LMOD_CMD MODULES_CMD SPACK_ROOT SPACK_ENV
 	` + threadLimit
 
-	// Changed ignores threadLimit: it changes no result, and the jobs of earlier releases lack it.
+	// threadLimit is the one variable that Changed ignores. It changes no result, and the stored
+	// environments of jobs from earlier releases lack it.
 	threadLimit = "OMP_THREAD_LIMIT"
 )
 

@@ -164,9 +164,10 @@ func reachable[T comparable](links map[edge[T]]bool, starts ...T) map[T]bool {
 	return found
 }
 
-// RecordFilesInUse records the named files of a task of the job that the client continues, for Changes.
-// That job cannot run an input again, so Changes must also report the files that all its inputs
-// name, and the files of a running input. Finder.Changed compares the files of finished inputs.
+// RecordFilesInUse records the named files of a task of the job that the client continues, for
+// Changes. That job cannot run an input again, so Changes must also report the files that all its
+// inputs name, and the files of a running input. Finder.Changed compares the files of finished
+// inputs.
 func (v *Visit) RecordFilesInUse(t *api.Task, isRunning bool) {
 	for _, file := range t.Named {
 		if file.Appended || (!isRunning && !file.Common) {
@@ -183,8 +184,8 @@ func (v *Visit) RecordFilesInUse(t *api.Task, isRunning bool) {
 // Knows reports whether the ledger has a visit of a job.
 func (v *Visit) Knows(job *api.Job) bool { return v.ledger.visit(job.Id).Created == job.Created }
 
-// RecordReads is RecordFilesInUse for a client without a Finder. It records each named file of a task,
-// except those that the task has written.
+// RecordReads is RecordFilesInUse for a client without a Finder. It records each named file of a
+// task, except those that the task has written.
 func (v *Visit) RecordReads(t *api.Task) {
 	read, written := &api.Task{}, t.GetLeft().GetWritten()
 	for i, file := range t.Named {
@@ -276,7 +277,7 @@ func (v *Visit) Replaced() string {
 	return ""
 }
 
-// covers reports whether the look through the folder includes a path.
+// covers reports whether the scan of the current folder includes a path.
 func (v *Visit) covers(name string) bool {
 	return v != nil && v.here && filepath.IsLocal(v.key(name+"/."))
 }

@@ -14,7 +14,7 @@ import (
 // no reason to run them again. So as long as such a file has lost nothing, the client does not
 // submit its true state. For each input it submits the state in which the earlier run of that input
 // has left the file, and the scheduler then sees no change. The earlier jobs whose output the file
-// still has are its collectors.
+// still has are its collectors. A common file is a file that all inputs name.
 
 // appendedByAll returns the files to which all inputs append.
 func (f *Finder) appendedByAll() (paths []string) {
@@ -52,7 +52,8 @@ func (f *Finder) collectors(path string, info os.FileInfo) (jobs []string) {
 	return jobs
 }
 
-// Collectors returns the earlier jobs whose tasks Restate needs.
+// Collectors returns the earlier jobs whose tasks Restate needs. It also records the present size
+// and the collectors of each common file.
 func (f *Finder) Collectors() (jobs []string) {
 	for path, common := range f.common {
 		info, err := os.Stat(path)
@@ -104,8 +105,8 @@ func (f *Finder) Restate(work *api.Work, earlier *api.Task) {
 	}
 }
 
-// GrowingCommonFile returns the path of a common file that had rows at the call of Collectors, and to which
-// the job adds more, or "". With allowHeader, the first line is no row.
+// GrowingCommonFile returns the path of a common file that had rows at the call of Collectors, and
+// to which the job adds more, or "". With allowHeader, the first line is no row.
 func (f *Finder) GrowingCommonFile(job *api.Job, allowHeader bool) string {
 	isRunning := job.Succeeded+job.Failed < job.Total
 	for _, path := range slices.Sorted(maps.Keys(f.common)) {
@@ -132,7 +133,7 @@ func firstLineBytes(path string) int64 {
 		return 0
 	}
 	defer file.Close()
-	// after an error, the unread bytes count as rows
+	// After an error the line is too short, so the caller counts the unread bytes as rows.
 	line, _ := bufio.NewReader(io.LimitReader(file, maxHeaderBytes)).ReadBytes('\n')
 	return int64(len(line))
 }

@@ -132,9 +132,9 @@ func withCommand(list []commandID, c commandID) []commandID {
 	return list[max(len(list)-maxCommands, 0):]
 }
 
-// A new time is no change if the content is the same, as after "git checkout". So each look reads
-// some files that it does not know yet, and the known ones that have a new time. For all other
-// files, a new time counts as a new content.
+// A new time is no change if the content is the same, as after "git checkout". So each look, which
+// is one scan of the folder, hashes the files that it does not know yet and the known files that
+// have a new time, within these limits. For a file beyond them, a new time counts as a new content.
 const (
 	maxReadFile = 4 << 20  // size of a file
 	maxReadNew  = 16 << 20 // bytes of the files without a hash, for each look

@@ -23,8 +23,9 @@ const (
 	maxSettled = 1024
 )
 
-// fileState returns the state of a regular file. It lacks the device, whose number differs between
-// the machines that share it.
+// fileState returns the state of a regular file: a hash of its metadata, and of its content if the
+// file is small and has coarse times. The hash omits the device, whose number differs between the
+// machines that share the file.
 func fileState(path string, info fs.FileInfo) uint64 {
 	inode, changed := identify(info)
 	facts := fmt.Sprintln(info.Size(), uint32(info.Mode()), info.ModTime().UnixNano(), inode, changed)

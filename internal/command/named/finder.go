@@ -92,7 +92,8 @@ func NewFinder(job Job) *Finder {
 // drops the paths below it.
 const privateFolder = "/dev/null"
 
-// variablesOf returns the variables of the commands, as far as they can be parts of names.
+// variablesOf returns the variables of the commands, as far as they can be parts of names. The
+// worker decides the values of FARM_CPUS, FARM_MEMORY and OMP_NUM_THREADS, so "1" stands for them.
 func variablesOf(job Job) map[string]string {
 	v := map[string]string{"PWD": ".", "HOME": privateFolder, "TMPDIR": privateFolder, "PATH": os.Getenv("PATH"),
 		"FARM_CPUS": "1", "FARM_MEMORY": "1", "OMP_NUM_THREADS": "1"}

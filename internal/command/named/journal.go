@@ -79,8 +79,8 @@ func (j *journal) begin(ctx context.Context, path string) (content uint64, isFro
 	return content, isFromLastJob, nil
 }
 
-// earlierJob returns the only job whose results the contents are valid for, or "" if they are valid
-// for all.
+// earlierJob returns the only job for whose results the hashes from begin are valid, or "" if these
+// hashes are valid for all jobs.
 func (j *journal) earlierJob() string {
 	if j.usesLastHashes {
 		return j.last.Job

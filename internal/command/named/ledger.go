@@ -19,7 +19,8 @@ const (
 	maxLedgers = 256
 	// maxVisits is the number of jobs in a ledger.
 	maxVisits = 2000
-	// maxCommands is the number of owners, and of followers, that a ledger keeps for one file.
+	// maxCommands limits each list of commands that a ledger keeps for one file: entry.Owners,
+	// entry.Followers and entry.Readers.
 	maxCommands = 8
 )
 

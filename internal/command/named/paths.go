@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// pathSet is a set of paths in the form of the ledger's keys. A value is true if the files below
+// pathSet is a set of paths in the form that Visit.key returns. A value is true if the files below
 // the path belong to the set too.
 type pathSet map[string]bool
 
@@ -55,11 +55,11 @@ func matchParts(pattern, parts []string) bool {
 	return (matches || pattern[0] == parts[0]) && matchParts(pattern[1:], parts[1:])
 }
 
-// maxPatterns is the number of patterns that Cover returns.
+// maxPatterns is the greatest number of patterns that Cover returns.
 const maxPatterns = 8
 
 // Cover returns a few patterns that select all the given files: their own paths, or else their
-// folders or extensions.
+// folders or extensions. If these are too many as well, it returns ".", which selects all files.
 func Cover(paths []string) []string {
 	byFolder := func(name string) string {
 		if folder := path.Dir(name); folder != "." {

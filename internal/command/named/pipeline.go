@@ -68,6 +68,7 @@ func (p pipeline) explains(e *entry, command commandID) bool {
 		return false
 	}
 	isMember := func(c commandID) bool { return c == command || p.all[c] }
+	// Owners are the commands that have written the file, and Followers those that name it.
 	isRemovedProduct := !e.exists() && slices.ContainsFunc(e.Owners, isMember)
 	isProduct := !e.Handmade && (isMember(e.Command) || isRemovedProduct)
 	return isProduct || slices.ContainsFunc(e.Followers, func(c commandID) bool { return p.earlier[c] })
@@ -91,6 +92,8 @@ func (v *Visit) replacedInPipeline(p pipeline) (job, path string) {
 			continue
 		}
 		for name, e := range v.ledger.Files {
+			// The search leaves out files that a client prints to, that were only appended to
+			// (Grown), that the command names (Followers), or that are ignored.
 			isUnnamed := !e.getsClientOutput() && !e.Grown && !slices.Contains(e.Followers, v.record.Command) && !v.ignored.match(name)
 			sortsFirst := path == "" || name < path
 			// The rival has made the last change, and a run of the command an earlier one.

@@ -28,14 +28,15 @@ type Run struct {
 
 // observation is the state of a name that a worker has observed before or after the command.
 type observation struct {
-	state    uint64
+	state    uint64            // only compared: it changes when the files change
 	files    map[string]uint64 // the state of each regular file, by path
 	tooLarge bool
 }
 
 // Begin looks at the named files of a command that is about to start. folder is empty unless the
 // command runs in the folder of its client. hides reports the files that the command cannot see.
-// The only error is the cause of ctx.
+// The Run is nil if the command names no files, or more than MaxNames. The only error is the cause
+// of ctx.
 func (w *Watcher) Begin(ctx context.Context, work *api.Work, folder string, hides func(path string) bool) (r *Run, err error) {
 	if len(work.Named) == 0 || len(work.Named) > MaxNames {
 		return nil, nil
@@ -117,8 +118,9 @@ func (r *Run) End(ctx context.Context) (*api.LeftFiles, error) {
 	return left, nil
 }
 
-// hasChangedCommonFile reports whether a name is a regular file of all inputs, and has changed
-// since the client has seen it. The results that the job has reused belong to the earlier state.
+// hasChangedCommonFile reports whether a name is a regular file that all inputs of the job name,
+// and has changed since the client has seen it. The results that the job has reused belong to the
+// earlier state. A file to which the commands append does not count.
 func (r *Run) hasChangedCommonFile(name *api.NamedFile, before, after observation) bool {
 	isFile := name.Scope == api.NamedFile_ENTRY && len(before.files)+len(after.files) > 0
 	changedEarlier := !r.remote && before.state != name.State
@@ -131,7 +133,8 @@ func (r *Run) hasChangedCommonFile(name *api.NamedFile, before, after observatio
 func (r *Run) isUnsteady(name *api.NamedFile, before, after observation) bool {
 	_, wasFile := before.files[shell.Join(r.view.folder, name.Path)]
 	wasDeclaredFile := name.Declared && wasFile
-	// Appended means that the line opens the file with >>, which keeps its earlier content.
+	// Appended means that the line opens the file with >>, which keeps its earlier content. Common
+	// means that all inputs of the job name the file, and Declared that the user calls it an input.
 	appendsAlone := name.Appended && !name.Common
 	if appendsAlone || before.tooLarge || wasDeclaredFile {
 		return true

@@ -41,6 +41,7 @@ func (f *Finder) recordFirstStates(files []*api.NamedFile) {
 
 // ChangedMeanwhile returns the path of a file that several inputs of a job with Job.Reuse name, and
 // that has changed since the first of these inputs was submitted. It returns "" if there is none.
+// It forgets the paths that only one input has named.
 func (f *Finder) ChangedMeanwhile(ctx context.Context) string {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -72,7 +72,7 @@ func (s *survey) walk(ctx context.Context) bool {
 		s.add(ctx, name)
 	}
 	root := realPath(".")
-	// Skip farm's own cache, which has the ledger.
+	// Skip farm's own cache, which has the ledger: the record of what earlier scans have seen.
 	entered := map[string]bool{realPath(filepath.Dir(ledgerCache().Path(""))): true}
 	delete(entered, root) // without a cache, the line above has marked the root
 	for queue := []string{"."}; len(queue) > 0; queue = queue[1:] {

@@ -19,6 +19,7 @@ import (
 // and enters the changes since the last job into the ledger. While the client describes the inputs,
 // the Follow methods collect the files that the job names. Begin enters the job itself, and Leave
 // scans again to find what the job has written. changes.go draws the conclusions from the ledger.
+// Such a scan is also called a look, and has the type survey.
 
 // printTime is the time after the end of a job in which its client can still write results and
 // messages.
@@ -53,7 +54,8 @@ func CheckedRetries(ctx context.Context) (ignored []string, checks bool) {
 }
 
 // Visit tracks one job in the current folder, from Arrive through Begin to Leave, and updates the
-// ledger of that folder. A nil Visit knows and records nothing.
+// ledger of that folder. A nil Visit knows and records nothing, but Leave, Knows and the Record
+// methods need a Visit that is not nil.
 type Visit struct {
 	ledger  *ledger
 	record  visitRecord
@@ -151,7 +153,8 @@ func (v *Visit) survey(ctx context.Context, thorough bool) *survey {
 	return s
 }
 
-// hasRunAt reports whether one of the earlier jobs ran at a time, by the records of the farm.
+// hasRunAt reports whether one of the earlier jobs ran at a time, by the records of the farm. A
+// job that has reused all its results has run nothing.
 func (v *Visit) hasRunAt(at int64) bool {
 	return slices.ContainsFunc(v.earlier, func(job *api.Job) bool {
 		return job.Total > job.Reused && job.Created <= at && at <= cmp.Or(job.Finished, at)

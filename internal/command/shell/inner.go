@@ -114,8 +114,8 @@ func unescape(text string, inDoubleQuotes bool) string {
 type nesting [][]place
 
 // addCommand finds the inner scripts of a command whose arguments have marks for the values (see
-// withMarks), and adds the places of these values. A placeholder that is a whole script, as in sh
-// -c {}, gets no place: its value is meant as code.
+// withMarks), and adds the places of these values. A placeholder that is a whole script, as in
+// "sh -c {}", gets no place: its value is meant as code.
 func (n nesting) addCommand(args []string) {
 	for _, inner := range innerScripts(args) {
 		script := args[inner.script]

@@ -401,6 +401,7 @@ func (r *wordReader) changeFolder(args []Word) {
 		return
 	}
 	r.add(target, Entered)
+	// Each word lists the possible current folders, so "." can stand for the new one.
 	r.values["PWD"] = textVariable(".")
 	folders := slices.Clone(r.folders)
 	for _, from := range r.folders {

@@ -146,7 +146,8 @@ func (e *Env) Hash() Hash { return e.hash }
 // Find returns the declaration of name ("T.M" for a method), or nil.
 func (e *Env) Find(name string) *Decl { return e.byName[name] }
 
-// findKey returns the declaration with a key, or nil.
+// findKey returns the declaration with a key, or nil. The key of a group lists its names, as in
+// "A,B".
 func (e *Env) findKey(key string) *Decl {
 	first, _, _ := strings.Cut(key, ",")
 	if d := e.Find(first); d != nil && d.Key == key {

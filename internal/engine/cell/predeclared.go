@@ -12,7 +12,8 @@ import (
 
 // checkPredeclared refuses a predeclared name that a variable cannot have, because generated code
 // needs it. The stored types of variables mention the predeclared types, and the rewriting for
-// yaegi calls most built-in functions.
+// yaegi calls most built-in functions. So a variable can have the name of any built-in function
+// with the vm, but only min or max with yaegi.
 func (pc *parsedCell) checkPredeclared(name string) error {
 	pos := pc.topVarIdents[name].Pos()
 	switch types.Universe.Lookup(name).(type) {

@@ -35,8 +35,8 @@ type Redeclared struct {
 	Name string
 	Old  Var  // variable of the unit that must receive the old variable
 	Used bool // whether the code can use Old before the declaration
-	// Done is set if the cell can succeed without reaching the declaration. It names a bool of the
-	// unit, which the declaration sets.
+	// Done is set if the variable keeps its type, and the cell can succeed without reaching the
+	// declaration. It names a bool of the unit, which the declaration sets.
 	Done string
 }
 
@@ -300,8 +300,8 @@ func (rc *resolvedCell) assignAfterDeclaration(r *Redeclared, name, value string
 	rc.stmts = slices.Insert(rc.stmts, rc.declarationEnd(r.Name), s)
 }
 
-// addDoneFlags sets Redeclared.Done if the cell can skip statements, and adds these variables
-// to vars.
+// addDoneFlags sets Redeclared.Done if the cell can skip statements, and adds these flags to vars.
+// A variable whose type changes gets no flag.
 func (rc *resolvedCell) addDoneFlags(vars map[string]string) {
 	if !rc.canSkipStatements() {
 		return
@@ -412,7 +412,7 @@ func (cc *checkedCell) finishRedeclared(u *Unit) {
 	for _, r := range cc.redeclared {
 		r.Old.Type = cc.pkg.Scope().Lookup(r.Old.Name).Type()
 		u.Redeclared = append(u.Redeclared, *r)
-		if r.Used {
+		if r.Used { // Overwritten lists only variables whose old values the cell cannot read
 			u.Overwritten = slices.DeleteFunc(u.Overwritten, func(n string) bool { return n == r.Name })
 		}
 	}

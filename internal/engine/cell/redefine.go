@@ -16,9 +16,10 @@ import (
 // not matter, because the cell overwrites them (overwrittenVars).
 
 // retypedVars lists the existing variables whose types refer to a type that the cell changes. It
-// also returns the positions of these types. A new method signature changes a type as well: the
-// type may no longer implement the interface of a variable that holds it. The result derived lists
-// the types that change only through other declarations.
+// also returns typeChanges, the source position of each change by the name of its type. A new
+// method signature enters typeChanges too, but adds nothing to vars: the type may no longer
+// implement the interface of a variable that holds it. The result derived lists the types that
+// change only through other declarations.
 func (cc *checkedCell) retypedVars() (vars []string, typeChanges map[string]string, derived []string) {
 	changed := map[types.Object]bool{}
 	typeChanges = map[string]string{}

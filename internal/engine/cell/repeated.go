@@ -8,8 +8,8 @@ import (
 )
 
 // checkRepeatedDefinitions checks the statements with := that define no new variable, as in "x :=
-// 1; x := 2". Go refuses them, but a cell runs them as assignments. That cannot be told from a new
-// variable, unless a pointer or a closure still refers to the old one. Only then does
+// 1; x := 2". Go refuses them, but a cell runs them as assignments. Such an assignment behaves like
+// a new variable, unless a pointer or a closure still refers to the old variable. Only then does
 // checkRepeatedDefinitions refuse the statement.
 func (pc *parsedCell) checkRepeatedDefinitions(info *types.Info) error {
 	referenced := map[types.Object]bool{} // variables to which a pointer or closure refers so far

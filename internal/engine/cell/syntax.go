@@ -26,7 +26,8 @@ func (c *Compiler) SyntaxOf(src string) (Syntax, error) {
 	if err := parsed.parseCell(src); err != nil {
 		return Syntax{}, err
 	}
-	// The namespace is empty, so resolved is not nil after an error. Its statements are unchanged.
+	// resolveTopVars returns nil only for a conflict with an earlier declaration, and the empty
+	// namespace has none. After any other error, the statements of resolved are unchanged.
 	resolved, err := parsed.resolveTopVars()
 	var extraDecls []ast.Decl
 	if err != nil { // the type of a variable needs an imported namespace

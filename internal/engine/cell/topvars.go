@@ -194,7 +194,8 @@ func hardErrorsIn(stmts []ast.Stmt, typeErrs []types.Error) (hard []types.Error)
 }
 
 // addTopVar adds a top-level variable with the type expr to vars and to rc.newVars, unless the
-// namespace has it with that type.
+// namespace has it with that type and no declaration of the cell redefines the name. A variable
+// that takes the name of an earlier variable or declaration also enters rc.changedVars.
 func (rc *resolvedCell) addTopVar(vars map[string]string, name, expr string) {
 	oldExpr, wasVar := rc.before.Vars[name]
 	if wasVar && oldExpr == expr && !rc.replaced[name] {

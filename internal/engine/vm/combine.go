@@ -126,6 +126,7 @@ func (o *optimizer) readInPlace(index int) {
 func (o *optimizer) addAndJump(index int) {
 	add, jump := o.nodes[index-1], o.nodes[index]
 	if merged, ok := addJumps[[2]op{add.op, jump.op}]; ok && !add.removed && add.a == jump.b {
+		// The merged operation computes b = e + c, and compares b with d.
 		o.replace(jump, instr{op: merged, b: add.a, c: add.c, d: jump.c, e: add.b})
 		o.remove(add)
 	}
@@ -234,6 +235,7 @@ func mergedAccess(address, access instr) (merged instr, ok bool) {
 	if opInfos[access.op].class == classStoresNumber {
 		merged.a = access.b // the stored number
 	}
+	// Each access in elementOps covers the whole element, so its offset is 0.
 	merged.op, ok = elementOps[elementAccess{address: address.op, access: access.op, size: elemSize}]
 	return merged, ok
 }

@@ -24,6 +24,8 @@ func isConstant(v ssa.Value) bool {
 	return false
 }
 
+// constantOperand returns registers that hold a constant for the instruction being compiled.
+// Outside loops, it emits the load at this place.
 func (f *funcCompiler) constantOperand(v ssa.Value) regs {
 	if f.order.loopDepth[f.block.Index] > 0 {
 		return f.loopConstant(v)

@@ -97,7 +97,7 @@ func orderOperands(fn *ssa.Function) {
 			followsCall := end > first
 			if index, ok := ssaInstr.(*ssa.Index); ok && followsCall && stmts.indexes[index.Pos()] != nil {
 				moveIndexLast(block.Instrs[first:i], index, stmts.indexes[index.Pos()])
-				end = i
+				end = i // a call in the index may now come directly before the indexing
 			}
 			if mayChangeVariables(ssaInstr) {
 				end = i + 1

@@ -46,8 +46,8 @@ func hasOneEntry(loop []*node, jumpCounts map[*node]int) bool {
 	return !slices.ContainsFunc(loop, func(n *node) bool { return fromInside[n] != jumpCounts[n] })
 }
 
-// isCountedLoop reports whether the condition of a loop tests a counter. Loads stay inside all
-// other loops: "for len(queue) == 0 {}" is a data race, but its author expects that it ends.
+// isCountedLoop reports whether the condition of a loop tests a counter. Only such a loop may have
+// its loads hoisted: "for len(queue) == 0 {}" is a data race, but its author expects that it ends.
 func isCountedLoop(loop []*node) bool {
 	// The condition is the last jump, or the first one if that leaves the loop.
 	firstJump := loop[slices.IndexFunc(loop, func(n *node) bool { return n.target != nil })]

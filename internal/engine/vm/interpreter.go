@@ -205,7 +205,7 @@ next: // execute the instruction at ip
 			rtype.Move(code.types[inst.d].runtimeType, rtype.Add(addr, int(inst.c)), *rtype.At[rtype.Pointer](ptrRegs, inst.b))
 			goto afterGoCall
 
-		case chainEnterBody:
+		case chainEnterBody: // opIfCaptured, at the start of the body of a loop over an iterator
 			if *rtype.As[uint64](*rtype.At[rtype.Pointer](ptrRegs, inst.b)) != 0 {
 				goto takeJump
 			}
@@ -442,7 +442,7 @@ next: // execute the instruction at ip
 			*rtype.At[int64](numRegs, inst.a) = *rtype.At[int64](numRegs, inst.b) >> uint(inst.c&63)
 		case opShrUK:
 			*rtype.At[uint64](numRegs, inst.a) = *rtype.At[uint64](numRegs, inst.b) >> uint(inst.c&63)
-		case opDivK:
+		case opDivK: // the constant is never 0, so this cannot panic and need not set t.pc
 			*rtype.At[int64](numRegs, inst.a) = *rtype.At[int64](numRegs, inst.b) / int64(inst.c)
 		case opRemK:
 			*rtype.At[int64](numRegs, inst.a) = *rtype.At[int64](numRegs, inst.b) % int64(inst.c)
@@ -557,7 +557,9 @@ next: // execute the instruction at ip
 			setFloat32(numRegs, inst.a, float32(*rtype.At[float64](numRegs, inst.b)))
 		case opFloat32To64:
 			*rtype.At[float64](numRegs, inst.a) = float64(float32At(numRegs, inst.b))
-			// The conversions round each product, so that the processor cannot fuse it with a sum.
+
+		// In the next cases, float64(…) rounds each product, so that the processor cannot fuse it
+		// with a sum.
 		case opMulAddF:
 			*rtype.At[float64](numRegs, inst.a) = *rtype.At[float64](numRegs, inst.b) + float64(*rtype.At[float64](numRegs, inst.c)**rtype.At[float64](numRegs, inst.d))
 		case opMulSubF:
@@ -966,7 +968,7 @@ next: // execute the instruction at ip
 				}
 				goto enterCallee
 			}
-		case chainLeaveBody:
+		case chainLeaveBody: // opStoreCaptured, at the end of the body of a loop over an iterator
 			*rtype.As[int64](*rtype.At[rtype.Pointer](ptrRegs, inst.a)) = int64(inst.b)
 			ip = rtype.Add(ip, instrSize)
 			inst = rtype.As[instr](ip)

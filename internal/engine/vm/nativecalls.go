@@ -40,7 +40,7 @@ func (m *Machine) bindNative(code *funcCode) nativeFunc {
 	}
 	nativeFn := m.nativeFuncValue(fn)
 	if !nativeFn.IsValid() {
-		// Only a missing function counts as refused on purpose.
+		// A missing function counts as refused on purpose, but a missing method does not.
 		isMethod := fn.Signature.Recv() != nil
 		panic(&compileError{msg: "the vm engine does not offer the function or method " + name, refused: !isMethod})
 	}

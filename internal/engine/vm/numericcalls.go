@@ -37,6 +37,7 @@ var mathOps = map[string]op{
 
 // numericCallOf returns the operation that calls fn. It returns false if there is none.
 func (m *Machine) numericCallOf(fn *ssa.Function) (numericCall, bool) {
+	// Only a native function of a package qualifies. Such a function has no blocks.
 	if fn.Blocks != nil || fn.Object() == nil || fn.Object().Pkg() == nil {
 		return numericCall{}, false
 	}

@@ -326,6 +326,8 @@ func (o *optimizer) removeDead() {
 		switch {
 		case unused && (n.cannotPanic || n.isSafeAnywhere()), movesToItself:
 			o.remove(n)
+		// The next node can take over a nil check. An access to an array also checks its index, and
+		// that panic must keep its own source position.
 		case isOnlyNilCheck && next.dereferences(n.reads[0]) && !next.indexesArray():
 			next.takeOverPanic(n) // it checks the same pointer
 			o.remove(n)

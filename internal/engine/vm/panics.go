@@ -128,7 +128,7 @@ func (t *thread) startPanicDefer(call *savedCall, p *activePanic) (pushedFrame b
 // VM function. That VM function may recover the panic, as if the program had deferred it directly.
 type callbackPanics struct {
 	count       atomic.Int64
-	byGoroutine sync.Map // goroutine ID → *panicking
+	byGoroutine sync.Map // goroutine ID → *activePanic
 }
 
 // register records that the next call from native code into the VM in this goroutine happens

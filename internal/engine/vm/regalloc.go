@@ -74,7 +74,8 @@ func (f *funcCompiler) coalescePhis() {
 // compiler computes liveness, which takes quadratic time.
 const maxCandidates = 2000
 
-// canCoalesce reports whether a value has registers of its own.
+// canCoalesce reports whether a value may share registers with a phi. It must be a parameter, or
+// the result of an instruction that is not fused.
 func (f *funcCompiler) canCoalesce(v ssa.Value) bool {
 	switch v.(type) {
 	case *ssa.Phi, *ssa.Parameter:
@@ -96,7 +97,8 @@ func (f *funcCompiler) groupOf(v ssa.Value) *regGroup {
 	return group
 }
 
-// coalesce merges the groups of two values unless their values interfere.
+// coalesce merges the groups of two values unless their values interfere. It also leaves the groups
+// apart if both have a parameter, whose registers are fixed, or if the check would exceed maxPairs.
 func (f *funcCompiler) coalesce(live *liveness, x, y ssa.Value) {
 	into, from := f.groupOf(x), f.groupOf(y)
 	areBothFixed := into.hasParameter && from.hasParameter

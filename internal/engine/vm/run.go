@@ -257,8 +257,8 @@ type CallOptions struct {
 	// never returns.
 	OnStuck func(CallResult)
 	// Again, if it is not nil, makes Call repeat the function for as long as Again returns true.
-	// Call does not ask after the function has failed, started a goroutine, or left a timer that
-	// can start one. Again must not use the machine.
+	// Call does not ask after the function has failed, waited, started a goroutine, or left a timer
+	// that can start one. Again must not use the machine.
 	Again func() bool
 }
 

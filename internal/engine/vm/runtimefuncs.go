@@ -170,7 +170,7 @@ func runtimeCallers(t *thread, ptrRegs, numRegs rtype.Pointer) {
 	count := 0
 	// skip counts runtime.Callers itself, which is not on the stack. It has the index -1 here.
 	for i := skip - 1; i < len(stack) && count < len(pcs); i++ {
-		pcs[count] = uintptr(basePC)
+		pcs[count] = uintptr(basePC) // a placeholder, which stays only for runtime.Callers itself
 		if i >= 0 {
 			pcs[count] = uintptr(t.machine.programCounters.pcOf(stack[i]))
 		}

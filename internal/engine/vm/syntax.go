@@ -54,7 +54,7 @@ func addInstrsWithin(set map[ssa.Instruction]bool, fn *ssa.Function, expr ast.Ex
 
 // rangeOperand returns the operand at pos of a range statement that has no second variable. It
 // returns nil if there is none, or if the operand contains a call or a receive operation, because
-// Go evaluates such an operand.
+// Go evaluates such an operand. A composite or function literal in the operand also gives nil.
 func rangeOperand(syntax ast.Node, pos token.Pos) (operand ast.Expr) {
 	if syntax == nil {
 		return nil

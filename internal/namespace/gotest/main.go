@@ -192,8 +192,8 @@ func findPrograms(root string) ([]string, error) {
 	return files, err
 }
 
-// isMarkedRun reports whether a file is marked as a program to run. The mark is the first comment
-// that is no build constraint.
+// isMarkedRun reports whether a file is marked as a program to run: its first line, apart from
+// blank lines and build constraints, is "// run".
 func isMarkedRun(src []byte) bool {
 	for line := range bytes.Lines(src) {
 		text := strings.TrimSpace(string(line))
@@ -357,5 +357,5 @@ func difference(want, got string) string {
 			return fmt.Sprintf("line %d is %.100q, not %.100q", i+1, gotLine, wantLine)
 		}
 	}
-	return "line ends"
+	return "line ends" // the texts differ only in the number of their final line breaks
 }

@@ -122,6 +122,9 @@ func (b *batch) findVars() {
 	for _, v := range b.unit.Out {
 		b.outs = append(b.outs, b.inst.vars[v.Name])
 	}
+	// Package directjson does not serve yaegi, which hides the methods of a cell's types from it.
+	// Nor does it serve the arguments of a message, or the output of a command, which is read as
+	// output and not as JSON.
 	if !b.inst.eng.CompiledSeesMethods() || b.run.Message || b.run.InputType == argv.OutputType {
 		return
 	}
@@ -135,6 +138,7 @@ func (b *batch) findVars() {
 		b.directArgs = directjson.NewArguments(params)
 	}
 	if b.valueCount == 1 && min(b.live.lim.Value, b.live.lim.Result) >= minDirectLimit {
+		// The values that go into or come out of a fold must be exact.
 		b.directResults = directjson.NewResults(b.outs[0].value.Type(), b.run.Fold || b.run.Last)
 	}
 }
@@ -175,6 +179,7 @@ func (b *batch) call(ctx context.Context) (ns.CallResult, error) {
 func (b *batch) advance(ctx context.Context, engine *vmEngine) bool {
 	next := len(b.results) + 1
 	subs := b.submissions
+	// subs.waits is set if the call has used farm.Wait with a false condition.
 	if !b.shouldCall(next) || b.returnedError() || subs.firstError() != nil || subs.waits.Load() {
 		return false
 	}

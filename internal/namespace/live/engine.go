@@ -72,8 +72,7 @@ var errExited = errors.New("namespace/live: the code ended the cell")
 type engineVar struct {
 	value reflect.Value
 	zero  reflect.Value
-	// The stored item that has the same value as v; nil makes the next run decode the variable
-	// again.
+	// item is the stored item that equals value; nil makes the next run decode the variable again.
 	item []byte
 }
 

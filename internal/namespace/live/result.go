@@ -41,7 +41,9 @@ func (r *result) display() []byte {
 	return valuejson.Display(r.encoded, 0, r.json, valuejson.DefaultViewBytes)
 }
 
-// setResult stores the value of the cell's last expression in res.
+// setResult stores the value of the cell's last expression in res. Several values become one JSON
+// array. If one of the values has no JSON, res gets the reason instead, and a view of that value if
+// the codec has encoded it.
 func (t *tx) setResult(ctx context.Context, u *unit, res *ns.RunResult) error {
 	res.Type = u.Result
 	if u.Result == "" || u.Opaque { // no result, or one whose type has no Go source

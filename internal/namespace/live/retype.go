@@ -120,8 +120,8 @@ func (u *unit) refuseUnfitValues(names []string, changed *codec.ChangedError) er
 }
 
 // handleUnfit handles variables that share an item, which has failed to decode with err because it
-// does not fit their types. Bystanders keep their items. If the cell assigns the variables without
-// reading them, they start with zero values. Otherwise the cell is refused.
+// does not fit their types. Bystanders keep their items. If the cell changes a type, and assigns
+// the variables without reading them, they start with zero values. Otherwise the cell is refused.
 func (t *tx) handleUnfit(names []string, u *unit, err error) error {
 	if u.bystanders[names[0]] {
 		t.leaveUnfit(names, u, err)

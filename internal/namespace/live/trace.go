@@ -51,7 +51,8 @@ func (t tracer) trace(positions []string) []string {
 
 // earlierCell describes a position (":line:col") in the statements of an earlier cell. Only
 // function literals of earlier cells can still run. The resulting line and column count from the
-// start of the literal.
+// start of the literal. If no known literal has the position, the name is "earlier cell", and the
+// position stays.
 func (t tracer) earlierCell(folder, lineCol string) (name, rest string) {
 	line, col := lineAndColumn(lineCol)
 	for lit := range t.literals {

@@ -26,6 +26,8 @@ import (
 //  3. encodeChanges encodes these variables again, and puts the changed ones into the delta.
 //  4. commit applies the delta to the items.
 //
+// A unit is compiled code: the cell, or the call of a function.
+//
 // Nothing changes the items before the commit. So a failed run is undone by invalidating its
 // variables, which makes the next run decode them again.
 //
@@ -182,7 +184,7 @@ func (t *tx) runUnit(ctx context.Context, u *unit, input int, setArgs func() err
 			status.err = submitErr
 		}
 	}
-	if t.submissions.waits.Load() && ctx.Err() == nil {
+	if t.submissions.waits.Load() && ctx.Err() == nil { // it has called Wait with a false condition
 		status.err = ns.ErrWait
 	}
 	if status.err == nil || errors.Is(status.err, errExited) {
@@ -589,7 +591,8 @@ func (t *tx) rerunCell(ctx context.Context) error {
 	return t.runUnit(ctx, main, noInput, nil)
 }
 
-// encodeCallResults converts the values that a function has returned.
+// encodeCallResults converts the values that a function has returned. Several values become one
+// JSON array, unless one of them has no JSON: the result then only gives the reason.
 func (t *tx) encodeCallResults(ctx context.Context, outs []cell.Var) (ns.CallResult, error) {
 	var list []json.RawMessage
 	for _, v := range outs {

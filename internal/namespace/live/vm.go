@@ -186,7 +186,8 @@ func (s symbols) Func(pkg, name string) reflect.Value {
 	return s.Table.Func(pkg, name)
 }
 
-// Var implements vm.Symbols. A variable of the host is an addressable value or a pointer.
+// Var implements vm.Symbols. It returns a pointer to the variable. The host gives a variable as an
+// addressable reflect.Value, or as a non-nil *os.File, such as os.Stdout.
 func (s symbols) Var(pkg, name string) reflect.Value {
 	members, ok := s.host[pkg]
 	if !ok {

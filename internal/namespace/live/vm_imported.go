@@ -37,8 +37,8 @@ func (m *vmEngine) importedMembers(f *ast.File) map[string][]types.Object {
 		if !strings.HasPrefix(path, nsimport.Prefix) {
 			continue
 		}
-		// The path gets an entry even without members, because the run may lack this namespace if
-		// the code only has a local variable with its name.
+		// The path gets an entry even if its namespace is not loaded. That can happen if the code
+		// only has a local variable with the name of the import.
 		members[path] = nil
 		if imported := m.importedNamespaces[spec.Name.Name]; imported != nil {
 			for _, objects := range imported.declared {

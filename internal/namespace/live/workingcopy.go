@@ -89,8 +89,10 @@ func (l *Loaded) dropWorkingCopy() {
 	}
 }
 
-// maySkipEncoding reports whether the changes of a prepared run can stay in the engine. Yaegi can
-// alias variables in a way that only decoding repairs. A declaration changes the items in any case.
+// maySkipEncoding reports whether the changes of a prepared run can stay in the engine. That needs
+// RunKeeping and the vm, because yaegi can alias variables in a way that only decoding repairs. The
+// run must not import namespaces or discard its changes. Nor may it declare something, because a
+// declaration changes the items in any case.
 func (l *Loaded) maySkipEncoding(run ns.Run, units ...*unit) bool {
 	_, hasEngine := l.items[item.EngineKey] // otherwise the run must store the name of the engine
 	usesVM := hasEngine && l.engine == ns.EngineVM

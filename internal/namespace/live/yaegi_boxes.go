@@ -14,7 +14,7 @@ import (
 
 // Yaegi keeps a value with methods in a box when it is in an empty interface or in an interface of
 // the namespace. This file opens the boxes for the packages fmt and json, and for comparisons. A
-// value with a tag counts as a box.
+// value of the type tagged, which pairs a value with a tag that names its type, counts as a box.
 //
 // A box is an unexported struct of yaegi, which codec.IsStandIn recognises. Its field value is a
 // reflect.Value with the content, and its field node leads to yaegi's description of the type. Only

@@ -10,7 +10,7 @@ import (
 )
 
 // This file has the host's replacements for operations of the language that yaegi lacks or gets
-// wrong: ranging over a string, make, print, shifts and method values. Package cell inserts calls
+// wrong: ranging over a string, make, print, shifts and method values. Package lower inserts calls
 // of them into the source, under the names in interpreterHost.allPackages.
 
 // runeStarts returns the byte index of each character in s.

@@ -16,7 +16,8 @@ import (
 // name of its type, if only this run knows that name.
 //
 // As in yaegi_doubts.go, pos is the position in the cell, and operation names the operation in the
-// refusal.
+// refusal. A form is a run-time type, which several declared types can share. A box is the wrapper
+// that records the declared type of a value in an interface (see yaegi_boxes.go).
 
 // refuseHidden refuses a result for which compiled code may see other methods or fields than the
 // named type has.

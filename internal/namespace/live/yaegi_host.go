@@ -93,7 +93,7 @@ func (h *interpreterHost) allPackages() map[string]map[string]any {
 			return conversionError(fmt.Sprintf("%T is not %s: missing method %s", untagged(v), to, method))
 		},
 		// Built-in functions, and access through pointers. Words marks an operand of print as an
-		// interface.
+		// interface. Err makes its operand an error that compiled code recognizes.
 		"Recover": h.recovered,
 		"Err":     func(e error) error { return e },
 		"Print":   func(args ...any) { printBuiltin(h.stderr, "", args) },

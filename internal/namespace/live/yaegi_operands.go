@@ -343,8 +343,9 @@ func hasTextKeys(t types.Type, encodes bool) bool {
 }
 
 // hasMisreadField reports whether package json would treat a field differently than in Go. Yaegi
-// exports all fields under other names, which matters only for encoding. It marks a field as
-// embedded only if it is the only one.
+// exports unexported fields under other names. Package json then encodes such a field, and also
+// decodes into it if its tag has a name. Yaegi marks a field as embedded only if it is the only
+// field.
 func hasMisreadField(s *types.Struct, encodes bool) bool {
 	for i := range s.NumFields() {
 		name, _, _ := strings.Cut(reflect.StructTag(s.Tag(i)).Get("json"), ",")

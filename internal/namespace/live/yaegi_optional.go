@@ -137,6 +137,8 @@ func printsUnexported(t types.Type, v reflect.Value, isUnexported bool, depth in
 	if isUnexported && slices.ContainsFunc(printedMethods, v.Type().Implements) {
 		return v.Kind() != reflect.Pointer || !v.IsNil()
 	}
+	// Without t, no field is known to be unexported. With a method for fmt, v prints itself, so fmt
+	// does not look inside.
 	if !isUnexported && (t == nil || hasFormatMethod(t)) {
 		return false
 	}

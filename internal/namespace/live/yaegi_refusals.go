@@ -83,6 +83,7 @@ func (h *interpreterHost) refuseNil(typ, iface string) {
 // type.
 func (h *interpreterHost) refuseMissedAssertion(v any, iface string, methods ...string) {
 	content, name := h.content(v)
+	// name is set for a type of the namespace. Only a named type of compiled code matters here.
 	if name != "" || content == nil || !isCompiled(content) {
 		return
 	}

@@ -14,7 +14,8 @@ import (
 
 // The run-time types of yaegi have no names. So lowered code puts a tag on a value of the
 // namespace's types that enters an empty interface, and a label into the wrapper for a standard
-// interface. This file makes and reads them.
+// interface. This file makes and reads them. The form of a value is its run-time type: an int and a
+// "type ID int" have the same form. A box is the struct in which yaegi keeps a value with methods.
 //
 // Not all values get a tag. Stored values can lack theirs (yaegi_untagged.go), and a tagged value
 // never equals an untagged one. So a run omits the tags of such types, and yaegi_doubts.go refuses

@@ -5,8 +5,9 @@ import (
 	"unsafe"
 )
 
-// A value in an empty interface loses its tag when a variable is stored, unless its type has
-// methods. A later cell sees only its form, the run-time type. A new value with a tag would not
+// The run-time types of yaegi have no names, so a value in an empty interface gets a tag with the
+// name of its type (see tagged). The value loses its tag when a variable is stored, unless its type
+// has methods. A later cell sees only its form, the run-time type. A new value with a tag would not
 // equal the stored one, so no value of that form gets a tag in such a run. This file finds these
 // forms.
 

@@ -96,6 +96,8 @@ func (c *comparison) libraryAt(p pathPair) libraryUse {
 	old, now := c.Types[p.old], c.Types[p.now]
 	hasSameName := now.ID != "" && old.Text == now.Text
 	switch {
+	// The rules for libraries concern only stored fields, and not arguments or results. Protobuf
+	// messages have rules of their own. A named type without a module is not from a library.
 	case c.forArguments, old.Message, now.Message, hasSameName && now.Module == "":
 		return libraryUse{}
 	case now.Kind == schema.KindInterface && hasSameName && old.Version == now.Version: // it can hold the user's types

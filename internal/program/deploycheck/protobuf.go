@@ -60,8 +60,9 @@ func findField(list []protoField, matches func(protoField) bool) *protoField {
 }
 
 // compareMessages compares two protobuf messages. It returns false if the rules for ordinary types
-// apply instead. They also apply to arguments, because these can be JSON, which has names instead
-// of numbers.
+// apply instead: if a type is no message, or if both the name of the message and the number of a
+// field have changed. Those rules also apply to arguments, because arguments can be JSON, which has
+// names instead of numbers.
 func (c *comparison) compareMessages(p pathPair) bool {
 	old, now := c.Types[p.old], c.Types[p.now]
 	if c.forArguments || !isMessage(old) || !now.Message {

@@ -10,6 +10,7 @@ import (
 // compareResults finds the changes of methods that affect callers which were built for the old
 // version: another result, or the loss of the mark that permits reads. now can be nil.
 func (v *Verdict) compareResults(d *schema.Description, old schema.Struct, now *schema.Struct) {
+	// A struct with an Obstacle cannot be kept in a namespace, so its methods have no callers.
 	if now == nil || old.Obstacle != "" || now.Obstacle != "" {
 		return
 	}

@@ -127,7 +127,8 @@ func (c *comparison) comparePair(p pathPair) {
 }
 
 // compareSelfStored compares two types that store themselves, with MarshalBinary or as protobuf.
-// Only the user's own types can have been renamed.
+// Only the user's own types can have been renamed, so another name is a refusal for a type of a
+// library with MarshalBinary. For all other types, it is a warning.
 func (c *comparison) compareSelfStored(path string, old, now schema.Type) {
 	const text = "%s stores itself, so farm cannot check that %s reads its bytes"
 	isOfLibrary := old.Module != "" || now.Module != ""
@@ -147,7 +148,7 @@ func canHold(old, now schema.Type) bool {
 	from, wasNumber := numberRanges[old.Kind]
 	to, isNumber := numberRanges[now.Kind]
 	switch {
-	case old.OwnJSON != now.OwnJSON:
+	case old.OwnJSON != now.OwnJSON: // the type of a parameter has gained or lost its JSON methods
 		return false
 	case wasNumber && isNumber:
 		return to.holds(from)

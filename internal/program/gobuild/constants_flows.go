@@ -42,7 +42,7 @@ func (f *flows) fieldsOf(list *constantList) (fields []structField) {
 	var queue []place
 	seen := map[place]bool{}
 	for _, m := range list.members {
-		if m.hasIota && !m.countsOthers() {
+		if m.hasIota && !m.countsOthers() { // leave out a constant that only marks the end of the list
 			queue = append(queue, place{Object: m.Const})
 		}
 	}

@@ -135,7 +135,8 @@ func declaredNames(specs ...ast.Spec) (names []string) {
 	return names
 }
 
-// dependsOnOrder reports whether a group of constants uses iota, or repeats a value.
+// dependsOnOrder reports whether a group of constants uses iota, or has a line without values,
+// which repeats those of the line before.
 func dependsOnOrder(g *ast.GenDecl) bool {
 	for n := range ast.Preorder(g) {
 		if id, ok := n.(*ast.Ident); ok && id.Name == "iota" {

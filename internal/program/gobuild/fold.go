@@ -40,7 +40,7 @@ type piece struct {
 	reason string         // why the fold needs it
 }
 
-// FoldSource returns the Text of Fold.
+// FoldSource is like Package.Fold, but returns only the text of the cell.
 func (p *Package) FoldSource(ctx context.Context, name string) (string, error) {
 	f, err := p.Fold(ctx, name)
 	if err != nil {
@@ -101,6 +101,7 @@ func (p *Package) obstacle(g *graph, d *decl) (token.Pos, string) {
 		_, node := d.extent()
 		return node.Pos(), fmt.Sprintf("cannot contain %s: it is not written in a version of Go that cells support", d.title())
 	}
+	// The checks after this one concern only variables. Other declarations end here, also with "".
 	if pos, what := p.olderMeaning(g, d); what != "" || !d.is(token.VAR) {
 		return pos, what
 	}

@@ -39,7 +39,9 @@ func newSourceImporter(p *Package) *sourceImporter {
 }
 
 func (im *sourceImporter) Import(path string) (*types.Package, error) {
-	if path == libraryPath && path != runtimePath { // it only forwards to the runtime
+	// If the library's import path differs from that of farm's runtime, the library only forwards
+	// to the runtime. The two paths are equal by default.
+	if path == libraryPath && path != runtimePath {
 		path = im.p.runtimePath
 	}
 	if known := im.checked[path]; known != nil {
@@ -87,8 +89,10 @@ func isResolved(t types.Type) bool {
 	}
 }
 
-// mayFit reports whether an argument can suit a parameter. A method expression takes what a call in
-// Go would take. A name as text takes all that farm can convert, such as a struct of another type.
+// mayFit reports whether the argument of a message can suit a parameter of its method. A method
+// that is given as an expression, such as (*T).M, takes what a call in Go would take. If its name
+// is given as a string (isText), it takes all that farm can convert, such as a struct of another
+// type. If a type is unresolved or an interface, mayFit returns true.
 func mayFit(arg types.TypeAndValue, param types.Type, isText bool) bool {
 	if !isResolved(arg.Type) || !isResolved(param) || types.IsInterface(arg.Type) || types.IsInterface(param) {
 		return true

@@ -11,8 +11,8 @@ import (
 )
 
 // findMethods returns the sorted methods that tasks can call, such as Shard.Assign. It also returns
-// the types that can be in the interfaces of a receiver: structs, and types with methods. No such
-// type is a constraint.
+// the types that can be in the interfaces of a receiver: structs, and types with methods. That
+// excludes constraints, which the generated code could not use as the types of values.
 func (s *Source) findMethods() (methods, types []string) {
 	idx := newIndex(s)
 	for _, d := range idx.all {
@@ -47,8 +47,9 @@ func (s *Source) Methods() []string {
 // isGenericMethod reports whether a method has type parameters of its own.
 func (d *decl) isGenericMethod() bool { return d.function().Type.TypeParams != nil }
 
-// appendMethods appends the statements that register the methods. The argument farm is the local
-// name of the runtime.
+// appendMethods appends the statements that register the methods, the types from findMethods and
+// the package-level variables. It appends nothing for a package without methods. The argument farm
+// is the local name of the runtime.
 func (s *Source) appendMethods(code []byte, farm string, linked linkedTypes) []byte {
 	methods, types := s.findMethods()
 	if len(methods) == 0 {
@@ -58,7 +59,9 @@ func (s *Source) appendMethods(code []byte, farm string, linked linkedTypes) []b
 		receiver, method, _ := strings.Cut(name, ".")
 		code = fmt.Appendf(code, "\t%s.InternalRegisterMethod(%q, (*%s).%s)\n", farm, name, receiver, method)
 	}
-	if linked == usedTypes { // registering a type would keep the linker from dropping it
+	// The build with usedTypes never runs, and only shows which types the linker drops. Registering
+	// a type would keep the linker from dropping it.
+	if linked == usedTypes {
 		types = nil
 	}
 	for _, name := range types {

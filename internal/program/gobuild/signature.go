@@ -118,7 +118,8 @@ func typeText(t types.Type) string {
 }
 
 // CheckFoldable returns an error if the results of a function, whose type is from Signature, cannot
-// reach a fold exactly. A program can only name the types of the standard library in an interface.
+// reach a fold exactly, because they contain a function, a channel or one of the user's interfaces.
+// A program can only name the types of the standard library in an interface.
 func (p *Package) CheckFoldable(name string, sig *types.Signature) error {
 	for _, v := range jsonfit.Values(sig) {
 		if part := unfoldable(v.Type(), map[types.Type]bool{}); part != nil {

@@ -108,7 +108,8 @@ func (t *toolchain) lastFlag(name string) string {
 }
 
 // linkFlags returns the user's flags for the linker, with those that leave out the data for
-// debuggers. Stack traces do not need this data, which is a third of an executable.
+// debuggers. Stack traces do not need this data, which is a third of an executable. For each
+// package, go uses only the last -ldflags that applies, so each flag repeats -s -w.
 func (t *toolchain) linkFlags() []string {
 	flags := []string{"-ldflags=-s -w"}
 	for _, value := range t.flag("ldflags") {

@@ -104,6 +104,7 @@ func zerosOf(receiver *gotypes.Receiver) map[string]schema.Zero {
 	for _, f := range receiver.Schema().Fields {
 		i := slices.IndexFunc(receiver.Roots, func(root codec.Root) bool { return root.Name == f.Name })
 		if units, err := receiver.Codec.Encode(receiver.Roots[i : i+1]); err == nil {
+			// Qualify each type by the name of its package, which is rand for "math/rand/v2".
 			typ := f.Source(func(pkg, name string) string { return path.Base(strings.TrimSuffix(pkg, "/v2")) + "." + name })
 			zeros[f.Name] = schema.Zero{Type: typ, Unit: units[0].Data}
 		}
@@ -140,7 +141,8 @@ func markNested(described []schema.Struct, structs []reflect.Type) {
 }
 
 // addParts adds a type and its components to a set. A cache (a field with the tag `farm:"-"`) can
-// have copies of other objects, so only its unexported types count.
+// have copies of other objects, so only its unexported types count. The components of an interface
+// with methods are the user's types that implement it.
 func addParts(parts map[reflect.Type]bool, rt reflect.Type, inCache bool) {
 	if parts[rt] || (inCache && token.IsExported(rt.Name())) {
 		return

@@ -26,7 +26,7 @@ func (s *server) deliver(task *Task, c *caller) delivery {
 	d := delivery{task: task, caller: c}
 	if slices.ContainsFunc(c.args, mayKeepEncoding) { // the memory of the request must then never be overwritten
 		s.canReuseRequest = false
-		worker.detach(task.Method.Arguments)
+		worker.detach(task.Method.Arguments) // copies the arguments if the next request would overwrite them
 	}
 	argsErr := c.setMethodArgs(task.Request)
 	if argsErr != nil {

@@ -219,7 +219,8 @@ func (c *connection) sendSoon(frameType byte, body func([]byte) []byte) {
 	}
 }
 
-// sendGathered is like sendSoon, for a frame with large byte slices.
+// sendGathered is like sendSoon, for a frame with large byte slices, which it writes at once and
+// without a copy. A frame without such slices waits, unless the buffer exceeds maxWaitingPosts.
 func (c *connection) sendGathered(frameType byte, body func([]byte, *frame.Gather) []byte) {
 	c.sendMu.Lock()
 	defer c.sendMu.Unlock()

@@ -72,6 +72,7 @@ func missedKeyOfStruct(t reflect.Type, object map[string]any) (key, field string
 		}
 		name := f.Key
 		fillsField := func(key string) bool { return jsonfields.MatchKey(key, name, f.Alias) != jsonfields.NoMatch }
+		// A key such as _id is not meant for the field ID, unless a tag says so.
 		isSimilar := func(key string) bool {
 			return !strings.HasPrefix(key, "_") && lettersAndDigits(key) == lettersAndDigits(name)
 		}

@@ -83,7 +83,8 @@ func (s *server) callMethod(req *protocol.Request, resp *protocol.Response) {
 	isDeployed := req.Method.Object != 0 // the process serves the objects of a deployment
 	resp.Lingering = isDeployed && !goroutinesEnded
 	readHasWritten := req.Method.Read && goroutinesEnded && object.reportChanges()
-	// A failed call stores nothing. Neither does a read, and with Keep the changes stay here.
+	// A failed call stores nothing, and neither does a read. With Method.Keep, the changes stay in
+	// this process as a working copy.
 	if result.Error == "" {
 		switch {
 		case !goroutinesEnded:
@@ -94,6 +95,7 @@ func (s *server) callMethod(req *protocol.Request, resp *protocol.Response) {
 			result = object.storeAfter(result)
 		}
 	}
+	// In each of these cases, the fields in memory can differ from the stored ones.
 	object.failed = result.Error != "" || task.removesNamespace() || readHasWritten
 	resp.Lendable = isDeployed && !object.HasCaches()
 	if req.Method.Collect {
@@ -221,8 +223,8 @@ func (c *caller) setMethodArgs(req *protocol.Request) error {
 	return c.setSentArgs(req)
 }
 
-// setSentArgs sets the parameters that the caller has chosen, from its input or from its encoded
-// arguments.
+// setSentArgs sets the parameters that the caller has chosen, from its JSON input or from its
+// encoded arguments. An input for a method without parameters counts as one argument too many.
 func (c *caller) setSentArgs(req *protocol.Request) error {
 	if len(req.Inputs) > 0 && len(c.args) > 0 {
 		return c.setArgs(req.Inputs[0])

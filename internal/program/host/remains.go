@@ -33,7 +33,8 @@ func (s *server) enterFolder(req *protocol.Request) {
 	if s.calls > 0 && s.files.changedByInit {
 		os.Exit(exitProtocol)
 	}
-	// The worker prepares it again anyway, so no snapshot is needed.
+	// The snapshot shows whether a call changes the folder. That does not matter if the worker
+	// prepares the folder again after this request anyway.
 	if s.forOneCall && s.calls > 0 && !s.goroutines.lingering {
 		s.folderSnapshot = nil
 		returnHome()
@@ -57,7 +58,8 @@ func (s *server) abandoner(resp *protocol.Response) func() {
 }
 
 // abandon sends the results before the present call, so that a new process makes that call again.
-// It does not return. Its caller must hold callMu.
+// If there are none, it exits, and the worker repeats the whole request. It does not return. Its
+// caller must hold callMu.
 func abandon(resp *protocol.Response) {
 	if len(resp.Results) == 0 {
 		os.Exit(exitProtocol)

@@ -43,7 +43,8 @@ type state struct {
 	isDeployed bool // the object belongs to a deployment
 
 	instances []string // generic types that the namespace keeps; Receiver is made for them
-	// replan returns the sample of the receiver for other instances.
+	// replan builds a Receiver for other instances of generic types. The result is a sample, whose
+	// method At gives the Receiver for the struct of this object.
 	replan func(instances []string) (*gotypes.Receiver, error)
 
 	// converted has the hashes of the units that differ from their stored form as soon as they are
@@ -271,6 +272,7 @@ func (s *state) decode(stale map[string]bool) error {
 	for _, u := range units {
 		s.gauge.BeforeLoading(len(u.Data))
 		began := time.Now()
+		// An adopted field also takes a value of another type, if it can hold that without a loss.
 		mayConvert := slices.Contains(s.adopted, u.Names[0])
 		if err := s.Decode(u, mayConvert); err != nil {
 			const remedy = "keep the old field beside a new one, or discard its value with the type struct{} and the tag `farm:\"-\"`, " +

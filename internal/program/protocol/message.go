@@ -14,11 +14,11 @@ type Envelope struct {
 }
 
 // RequestEnd tells a reply how the message that it answers, its request, has ended. The result of
-// that message is in the field After of the Request struct.
+// that message is in the field After of the type [Request], which describes the call of the reply.
 type RequestEnd struct {
 	Request    string // ID of the request; empty unless the call is a reply
 	Error      string
-	Unanswered bool
+	Unanswered bool // the request was cancelled, has passed its deadline, or was removed after a failure
 }
 
 // bindingsMark begins the optional part of a Request with Method.IsRequest and Method.RepliesTo.

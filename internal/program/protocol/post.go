@@ -19,7 +19,8 @@ type Posts struct {
 	IDPrefix string // the ID of a post is this text and its number, from 1
 }
 
-// postsMark begins Method.Posts. An earlier program ignores it.
+// postsMark is the byte before Method.Posts in an encoded request. A program that an earlier
+// release has built ignores it.
 const postsMark = 32
 
 func (p Posts) append(b []byte) []byte {

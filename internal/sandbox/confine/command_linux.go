@@ -8,8 +8,9 @@ import (
 	"farm/internal/sandbox/restrict"
 )
 
-// This file has the seccomp filter of commands, and the confinement of their guard and supervisor.
-// reach_linux.go has the Landlock rules for the files of a command.
+// This file has the seccomp filter of commands, and the confinement of two helper processes: the
+// supervisor, which runs commands, and the guard, which starts the supervisor. reach_linux.go has
+// the Landlock rules for the files of a command.
 
 // adjustment is a system call that changes the limits, priority or CPU affinity of a process.
 type adjustment struct {

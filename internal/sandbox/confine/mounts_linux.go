@@ -30,7 +30,7 @@ func (w *mountWatch) changed() bool {
 		// The kernel reports POLLPRI on mountinfo once for a change, so w.seen keeps the answer.
 		n, err := unix.Poll([]unix.PollFd{{Fd: int32(w.fd), Events: unix.POLLPRI}}, 0)
 		if !errors.Is(err, unix.EINTR) {
-			w.seen = n != 0
+			w.seen = n != 0 // an error gives -1, and so counts as a change
 			break
 		}
 	}

@@ -62,7 +62,7 @@ func encodingNamed(name string) (encoding.Encoding, error) {
 	return e, nil
 }
 
-// CheckEncoding returns an error if no encoding has this name.
+// CheckEncoding returns an error if no encoding has this name. The empty name is valid.
 func CheckEncoding(name string) error {
 	if name == "" {
 		return nil

@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// The parts of a row of a Beside. Until Beside.Table chooses the final names, a column has the name
-// of its part as a prefix, as in input_x.
+// The parts of a row of a ResultTable. Until ResultTable.Table chooses the final names, a column of
+// the input or the result has the name of its part as a prefix, as in input_x.
 const (
 	inputPart  = "input"
 	resultPart = "result"

@@ -81,6 +81,8 @@ func (c *codeSurvey) addSpelling(text string, n *number) {
 // example returns a cell that can be a code or a list, or "". decimal is the decimal sign of the
 // column.
 func (c *codeSurvey) example(decimal byte) string {
+	// c.list is a real number, and no list, if its separators group thousands or its comma is the
+	// decimal sign.
 	hasFractions := decimal == ',' && strings.Contains(c.list, ",")
 	if c.isGrouped || hasFractions {
 		return cmp.Or(c.twins[decimal], c.exponentID)

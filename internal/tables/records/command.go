@@ -5,7 +5,7 @@ package records
 type commandChecker struct {
 	lookahead
 	r              *Reader
-	hasCommandLine bool // some record gives a command line
+	hasCommandLine bool // some record gives a command line; a failed input (IsFailing) does not count
 }
 
 func (c *commandChecker) next() (Record, error) {

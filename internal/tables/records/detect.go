@@ -58,6 +58,7 @@ func (r *Reader) detect(text *scan.Text, o *ReaderOptions) (Format, error) {
 		return o.Format, nil
 	}
 	text.SkipBlankLines()
+	// Header is 0 without --header. With that flag, the user has said where the table begins.
 	if err := refuseMarkup(text); err != nil && o.Header == 0 {
 		return "", err
 	}
@@ -86,6 +87,9 @@ func (r *Reader) detect(text *scan.Text, o *ReaderOptions) (Format, error) {
 	switch {
 	case format == CSV || format == TSV:
 		return tableOrLines(text, line, format, o), nil
+	// The options describe a table, but the file is JSON: its name says so and its first line
+	// agrees, or that line is a JSON array or object. A header line from the user makes the file a
+	// table again, unless both the name and such a line speak for JSON.
 	case isNamedJSON && (nested || (beginsJSON(line) && !namesHeaderLine)),
 		nested && o.DescribesTable() && !namesHeaderLine:
 		r.note("is JSON, so the flags for tables do not apply to it")

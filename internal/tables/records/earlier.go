@@ -88,8 +88,8 @@ func elemType(t types.Type) types.Type {
 	return nil
 }
 
-// withoutPointer returns the type to which a pointer points, and true. It returns nil for any,
-// which says nothing about the values, and other types unchanged.
+// withoutPointer returns the type to which a pointer points, and true. It returns nil for nil and
+// for the type any, which says nothing about the values. It returns other types unchanged.
 func withoutPointer(t types.Type) (target types.Type, isPointer bool) {
 	if p, ok := t.(*types.Pointer); ok {
 		return p.Elem(), true
@@ -100,7 +100,7 @@ func withoutPointer(t types.Type) (target types.Type, isPointer bool) {
 	return t, false
 }
 
-// isBasic reports whether a type, which can be nil, is a predeclared one.
+// isBasic reports whether a type, which can be nil, is the predeclared type of the given kind.
 func isBasic(t types.Type, kind types.BasicKind) bool {
 	b, ok := t.(*types.Basic)
 	return ok && b.Kind() == kind

@@ -286,9 +286,9 @@ func (t *Type) appendRenamed(b, value []byte) []byte {
 	return append(b, value[len(value)-1])
 }
 
-// findUnmatchedObject searches a value for an object of which no key fits its struct, and returns
-// that object and the type of the struct. It looks at the value itself, and inside lists and
-// arguments. It returns nil if there is no such object.
+// findUnmatchedObject searches a value for a non-empty object of which no key fits its struct, and
+// returns that object and the type of the struct. It looks at the value itself, and inside lists
+// and tuples of arguments. It returns nil if there is no such object.
 func (t *Type) findUnmatchedObject(value []byte) (object []byte, structType *Type) {
 	if t == nil {
 		return nil, nil
@@ -300,7 +300,7 @@ func (t *Type) findUnmatchedObject(value []byte) (object []byte, structType *Typ
 	i := 0
 	for key, member := range members(value) {
 		inner, f := t.memberType(i, key)
-		if f != nil {
+		if f != nil { // the value is an object, and this key fits a field
 			return nil, nil
 		}
 		if object, structType := inner.findUnmatchedObject(member); object != nil {

@@ -33,7 +33,8 @@ type knownKeys struct {
 	objects    int             // the number of objects so far
 }
 
-// fitsAsItIs reports whether a record needs neither a conversion nor a note.
+// fitsAsItIs reports whether a record needs neither a conversion nor a note. It reports false for
+// all records if the user has named texts that mean "no value" (f.conv.missing).
 func (f *fitter) fitsAsItIs(record []byte, t *Type) bool {
 	return len(f.conv.missing) == 0 && f.skipFitting(record, 0, t) != needsSlowPath
 }

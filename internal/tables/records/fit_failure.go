@@ -104,8 +104,9 @@ func (f *fitter) reportUnreadable(value []byte, t *Type, why error) {
 	}
 }
 
-// reportFailure reports a record that its function cannot read. A record of a file becomes a
-// misfit. Among the inputs of a program or request (Inputs), the first such record gets a note.
+// reportFailure reports a record that its function cannot read. For a record of a file, f.misfit
+// keeps the first cause. Among the inputs of a program or request (Inputs), for which f.partial is
+// set, only the first such record gets a note.
 func (f *fitter) reportFailure(cause string) {
 	switch {
 	case !f.partial:
@@ -242,7 +243,8 @@ func (f *fitter) markPresent(t *Type, field *Field) {
 
 // hasKeyAnywhere reports whether some object at the current place, in this record or the next ones,
 // has a key for a field. A nil field stands for any field of the struct. The answer is always yes
-// for a type that %load has inferred, because its fields can come from other files.
+// for a type that the notebook command %load has inferred, because its fields can come from other
+// files.
 func (f *fitter) hasKeyAnywhere(t *Type, field *Field) bool {
 	isKnown := f.checkedFields[field] || f.reader.survey != nil
 	hasKey := isKnown || f.searchAhead(func(object []byte) bool {

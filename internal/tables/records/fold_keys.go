@@ -88,7 +88,8 @@ func (k *FoldKeys) match(value []byte, declared *Type) (matched []byte, err erro
 	return joinMembers(value, keys, values), nil
 }
 
-// fieldsFor returns the field for each key of an object, or nil.
+// fieldsFor returns the field for each key of an object, with nil for a key that fills no field.
+// Besides the error that Match describes, it refuses a key for a field that cannot be set.
 func (k *FoldKeys) fieldsFor(declared *Type, keys [][]byte) ([]*Field, error) {
 	if last, ok := k.last[declared]; ok && slices.EqualFunc(last.keys, keys, bytes.Equal) {
 		return last.fields, nil
@@ -101,6 +102,8 @@ func (k *FoldKeys) fieldsFor(declared *Type, keys [][]byte) ([]*Field, error) {
 	fields := t.assignFields(names)
 	unread := "" // the first key that fills no field
 	for i, name := range names {
+		// Only a key that is no name of a field needs checks. assignFields may have matched such
+		// a key by its words, as num_reads to NumReads.
 		if t.field(name) != nil {
 			continue
 		}

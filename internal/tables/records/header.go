@@ -62,8 +62,8 @@ type textSample struct {
 	noQuotes bool
 }
 
-// split returns at most maxRows rows, and the comments among them. It leaves out the
-// lines that it cannot parse, because a title need not follow the rules of a row.
+// split returns at most maxRows rows, and the comments among them, which begin with #. It leaves
+// out the lines that it cannot parse, because a title need not follow the rules of a row.
 func (s textSample) split(separator rune, maxRows int) (rows []row) {
 	t := scan.TextOf(s.text, s.line)
 	parser := textRows{t.Rows(separator, s.noQuotes)}
@@ -151,7 +151,7 @@ func (g *layoutGuess) line() int {
 
 // oneColumnLayout returns the layout of a table of one column, given a guess for each separator.
 // The separator of its format applies, so that a row with further cells is an error. The exception
-// is a column of numbers, whose commas are decimal signs: it gets the separator ";".
+// is a CSV column of numbers, whose commas are decimal signs: it gets the separator ";".
 func (tr *tableReader) oneColumnLayout(guesses []layoutGuess, best layoutGuess, format Format, o *ReaderOptions) layoutGuess {
 	guessFor := func(separator rune) layoutGuess { return guesses[slices.Index(separators, separator)] }
 	hasOnlyNumbers := func(guess layoutGuess) bool {
@@ -177,7 +177,8 @@ func (tr *tableReader) oneColumnLayout(guesses []layoutGuess, best layoutGuess, 
 	return best
 }
 
-// guessLayout finds the header among the first rows of a table. headerLine is ReaderOptions.Header.
+// guessLayout finds the header among the first rows of a table. headerLine is ReaderOptions.Header:
+// the line that --header names, NoHeader for a table without a header, or 0 to search for one.
 func (tr *tableReader) guessLayout(rows []row, headerLine int) layoutGuess {
 	guess := layoutGuess{rows: withoutEmpty(rows)}
 	if headerLine > 0 {
@@ -435,8 +436,9 @@ func (g *layoutGuess) mayBeOneColumn() bool {
 	return isName && isInTexts && header.line == title.line+1 && !header.standsAboveValues(g.rows[g.header+1:])
 }
 
-// checkNames returns an error if the header may be a title: an empty line sets it apart from the
-// rows below, or columns with values have no name.
+// checkNames returns an error if the header may be a title: an empty line sets its only cell apart
+// from the rows below, the next row is wider and has no numbers, or a column with values has no
+// name. The first column needs no name.
 func checkNames(header *row, below []row) error {
 	if len(below) == 0 {
 		return nil

@@ -406,7 +406,7 @@ func (in *Inference) scalarType(values [][]byte, earlier types.Type) string {
 	}
 	switch exact := in.exactType(classes, earlier); {
 	case classes == timeClass && in.Dates == 0 && isBasic(earlier, types.String):
-		return "string"
+		return "string" // without --dates, texts that look like times keep the type of the last load
 	case exact != "":
 		return exact
 	case classes.isSubsetOf(numberClasses):

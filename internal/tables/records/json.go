@@ -130,7 +130,9 @@ func (j *jsonReader) splitsArray(text *scan.Text, format Format) bool {
 	if err != nil || !json.Valid(scan.WithoutPythonWords(line)) {
 		return true
 	}
-	// The array fills one line. It is one record if the work can take it as such.
+	// The array fills one line. It is one record if the type can take an array, and ArraysByType
+	// applies to a format other than JSON. It is also one record if the work takes a list, and the
+	// name of the file says JSON Lines.
 	isNamedLines := FormatOf(j.reader.name) == Lines
 	takesArray := typ.Kind == Any || typ.Kind == List || typ.Kind == Other || (typ.Tuple && isNamedLines) || typ.readsOwnJSON()
 	if (takesArray && j.opts.Arrays == ArraysByType && format != JSON) || (isNamedLines && typ.Kind == List) {

@@ -68,7 +68,8 @@ func (l *lineReader) next() (Record, error) {
 	return rec, nil
 }
 
-// record converts a line. The record has no JSON if --rows skips the line.
+// record converts a line. A line that does not fit the type is an error, or becomes a failed input.
+// If --rows skips such a line, record returns a record without JSON, and no error.
 func (l *lineReader) record(text string, line int) (Record, error) {
 	if !l.typ.Kind.isScalar() && l.typ.Kind != Any {
 		return Record{}, errorAt(line, "is text, and the function takes %s: a table needs --format csv", l.typ.Name)

@@ -74,9 +74,9 @@ func (e *noValueError) Error() string {
 	return fmt.Sprintf("%s, but %s needs a value: use *%[2]s, which is nil for missing values", e.what, e.of.Name)
 }
 
-// withZeros applies --zero. It returns a copy of a type, which can be nil, in which the named
-// fields are optional at any depth, together with their elements and their own fields. Each string
-// in lists has names with commas between them.
+// withZeros applies --zero. It returns a copy of t in which the named fields are optional at any
+// depth, together with their elements and their own fields. t can be nil. Each string in lists has
+// names with commas between them.
 func (t *Type) withZeros(lists []string) *Type {
 	if t == nil || len(lists) == 0 {
 		return t
@@ -113,6 +113,7 @@ func (f *Field) isAmong(list string) bool {
 }
 
 // checkLength returns an error if a list of n elements would lose some or gain zeros in an array.
+// Optional elements, as after --zero, may gain zeros.
 func (t *Type) checkLength(n int) error {
 	if !t.lengthDiffers(n) || (n < t.length && t.Elem.Optional) {
 		return nil

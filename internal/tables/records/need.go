@@ -86,6 +86,8 @@ func (n Need) Member(name string) (Need, bool) {
 	if i >= 0 {
 		return n.withType(n.typ.Fields[i].Type), true
 	}
+	// No field fits. The member still matters if the records keep it, or if it is an error. A name
+	// without letters leaves nothing to compare, which is a case of doubt.
 	return n.withType(nil), n.keepsAll || n.strict || bare == ""
 }
 
@@ -108,8 +110,8 @@ func (n Need) Element() Need {
 	}
 }
 
-// AcceptsExtraColumn reports whether the work has a place for a column that the file does not store, such as
-// one that comes from the name of a folder.
+// AcceptsExtraColumn reports whether the work has a place for a column that the file does not
+// store, such as one that comes from the name of a folder.
 func (n Need) AcceptsExtraColumn(column string) bool {
 	if n.kind() == Struct {
 		member, used := n.Member(column)

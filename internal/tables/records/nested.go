@@ -30,6 +30,8 @@ func (c *converter) appendJSON(b, value []byte, t *Type) ([]byte, error) {
 	case isNested(value) && t.Kind == Any:
 		return c.appendMembers(b, value, t)
 	case isNested(value) && (t.readsOwnJSON() || !t.Kind.isScalar()):
+		// A map can still take a list of pairs here. Only a tuple looks at the number of members,
+		// so the count 0 refuses a tuple with fields.
 		if !t.readsOwnJSON() && !t.takesMembers(first == '{', 0) {
 			return nil, fmt.Errorf("%s does not fit %s", quote(value), t.Name)
 		}

@@ -137,7 +137,8 @@ func isAllDigits(s string) bool {
 }
 
 // isGroupedDigits reports whether s consists of digits. They can be in groups of three, separated
-// by sign, spaces or apostrophes.
+// by sign, spaces or apostrophes; the first group can then be shorter, but cannot begin with 0. A
+// sign of 0 allows only spaces and apostrophes.
 func isGroupedDigits(s string, sign byte) bool {
 	if isAllDigits(s) {
 		return true
@@ -219,6 +220,7 @@ func (d *decimalTracker) toJSON(text string, t *Type) (string, error) {
 	if num.ambiguous && d.flag != 0 && d.flag != d.decimal {
 		return "", fmt.Errorf("%s is in a column with the decimal sign %q, but --decimal names the other sign", quote(text), string(d.decimal))
 	}
+	// The layout of the file decides last, and not if the other columns have shown only commas.
 	if num.ambiguous && d.decimal == 0 && d.shown != commaSign && d.assumesPoint(&num, t) {
 		d.hasAssumedPoint = true
 		return num.text(), nil

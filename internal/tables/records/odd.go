@@ -133,7 +133,8 @@ func appendUnfit(b []byte, t *Type, line int, cause string) []byte {
 const noValues = "has no values, as for a failed input of an earlier job"
 
 // admit reports whether a row is a record, and gives it a cell for each column. If the row must
-// become a failed input, failure is its cause.
+// become a failed input, keep is true and failure is the cause. Without keep, failure has no
+// meaning.
 func (tr *tableReader) admit(r *row) (keep bool, failure string, err error) {
 	// A row that repeats a header of several columns is certainly no record, so it needs no rule.
 	if tr.isBlank(r) || (len(tr.columns) > 1 && tr.repeatsHeader(r)) {
@@ -204,6 +205,7 @@ func (tr *tableReader) classifyWidth(r *row) (kind oddKind, cause string) {
 		return "", ""
 	case cells > width:
 		return longRow, fmt.Sprintf("has %d columns, but the table has %d (a cell with the separator needs quotation marks)", cells, width)
+	// A row may end early in a ragged table, or before a sparse column, which omits empty cells.
 	case cells < width && !tr.ragged && !tr.columns[cells].sparse:
 		return shortRow, fmt.Sprintf("has only %d of the %d columns (%s)", cells, width, r.describe())
 	case tr.command != nil && !tr.choosesColumns && tr.fillsSparse(r):

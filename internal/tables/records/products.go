@@ -41,6 +41,7 @@ func (p *Products) Fit(result []byte, t *Type) ([]byte, error) {
 	if isNull(result) && !t.mayBeNull() && t.method != rawMessageMethod {
 		return nil, &noValueError{"is null", t}
 	}
+	// A type with tags needs convert, which renames the keys that encoding/json would not find.
 	if !t.hasTags && p.quick.fitsAsItIs(result, t) {
 		return result, nil
 	}
@@ -128,7 +129,7 @@ func (t *Type) NewPlain() reflect.Value {
 		plain = new([]byte)
 	case t.Kind == Integer && t.Unsigned:
 		plain = new(uint64)
-	case t.Kind == Integer && t.Bits > 0:
+	case t.Kind == Integer && t.Bits > 0: // 0 bits mean an integer of any size
 		plain = new(int64)
 	case t.Kind == Float && t.Name != "json.Number":
 		plain = new(float64)

@@ -244,7 +244,7 @@ func (r *Reader) open(in io.Reader, o *ReaderOptions) (scanner, error) {
 	if format == NPY {
 		return nil, errArray
 	}
-	if format != Auto {
+	if format != Auto { // sourceFormat returns Auto for all formats of text
 		return r.openSource(raw, file, format, o)
 	}
 	if err := refuseBinary(raw); err != nil {

@@ -193,7 +193,8 @@ func hasValueMethod(t types.Type, name string) bool {
 }
 
 // hasJSONWriter reports whether a type or its pointer has its own method to write JSON. It is the
-// counterpart of plainjson.WritesJSON for go/types.
+// counterpart of plainjson.WritesJSON for go/types. As there, the MarshalJSONTo of json.Number does
+// not count.
 func hasJSONWriter(t types.Type) bool {
 	streams := methodOf(t, "MarshalJSONTo")
 	return methodOf(t, "MarshalJSON") != nil || (streams != nil && streams.Pkg().Path() != "encoding/json")

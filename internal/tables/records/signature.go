@@ -110,7 +110,7 @@ func sameType(a, b *Type) bool {
 
 // comparison is the state of one call of CheckFit.
 type comparison struct {
-	seen  map[[2]string]bool // the pairs of types that are being compared, so that recursive types have an end
+	seen  map[[2]string]bool // the pairs of types whose comparison has begun, so that recursive types have an end
 	exact bool               // the values keep their unexported fields, unless the declarations differ
 }
 
@@ -121,6 +121,7 @@ func (c comparison) check(from, to *Type) error {
 	// If a type has its own methods for JSON, or takes any value, only the values can tell whether
 	// they fit, so accept the pair. A time has such methods too, but its form is known.
 	isOpen := from.hasMarshaler || from.hasAnyForm() || to.hasAnyForm()
+	// A Quoted type has its JSON inside a string, and is accepted without a check too.
 	if c.seen[pair] || (isOpen && from.Kind != Time) || from.Quoted || to.Quoted {
 		return nil
 	}

@@ -15,7 +15,7 @@ import (
 	"farm/internal/tables/scan"
 )
 
-// This file reads the formats that are not text, workbooks and Parquet, through a Source from
+// This file reads the formats that are not text (workbooks, Parquet and NPY) through a Source from
 // another package. Reader.openSource chooses the table and finds its header, and sourceRows passes
 // its rows to a tableReader.
 
@@ -280,8 +280,8 @@ func (t *sourceTable) readNames(format Format, o *ReaderOptions) (names []Cell, 
 const (
 	rankEmpty = iota
 	rankAnyRows
-	rankDataColumns
-	rankSomeNames // the header has some of the names that the work needs
+	rankDataColumns // several rows, which look like a table and not like a title or notes
+	rankSomeNames   // the header has some of the names that the work needs
 	rankAllNames
 )
 
@@ -350,14 +350,14 @@ type sourceRows struct {
 	maxRecord      int
 	ahead          []row // rows of the sample that next has not returned yet
 	ended          bool
-	forwardedNotes int // number of the source's notes that r has
+	forwardedNotes int // number of the source's notes that reader has
 
 	keepSpaces bool
 	isFromFarm bool // farm wrote the file
 }
 
 // sample returns the first rows without consuming them. It pads them with empty cells to the same
-// length.
+// length. sampleBytes limits both the size of the rows and the number of cells after that padding.
 func (s *sourceRows) sample() ([]row, error) {
 	widest := 0
 	for size := 0; size < sampleBytes && len(s.ahead)*widest < sampleBytes; {
@@ -388,6 +388,7 @@ func (s *sourceRows) next() (row, error) {
 	return r, nil
 }
 
+// read returns the next row of the source, or a row with nil cells after the last row.
 func (s *sourceRows) read() (row, error) {
 	if s.ended {
 		return row{}, nil

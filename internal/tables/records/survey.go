@@ -94,7 +94,8 @@ func (f *fileSurvey) styleOf(column string) style {
 	return f.byName[column].style
 }
 
-// addStatedTypes records the types that a Source states for the columns of its table.
+// addStatedTypes records the types that a Source states for the columns of its table. A Source that
+// states no types counts as a workbook.
 func (f *fileSurvey) addStatedTypes(source Source, columns []column) {
 	typed, ok := source.(TypedSource)
 	if !ok {
@@ -133,6 +134,7 @@ func (f *fileSurvey) add(column string, cell Cell, conv *converter) {
 	}
 	class := textClass
 	switch {
+	// The spreadsheet shows a text in place of the value, such as 007 for 7, so the cell is text.
 	case cell.Shown != "" && (cell.Kind != NumberCell || cell.Shown != cell.Text):
 		text = cell.Shown
 	case cell.Kind == NumberCell:
@@ -377,6 +379,7 @@ func (f *fileSurvey) decideText(c *columnSurvey) {
 		return
 	case f.storesAsText(c) && c.isNumeric() && flag == 0:
 		c.keepAsText(storedTextRemark, c.first)
+	// The column has only numbers and one word without digits, such as NA.
 	case c.word != "" && others.isSubsetOf(numberClasses) && !strings.ContainsFunc(c.word, unicode.IsDigit):
 		c.keepAsText(wordRemark, c.word)
 	case c.classes == timeClass && c.wrongOrderDate != "":

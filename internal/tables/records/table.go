@@ -266,7 +266,7 @@ func (tr *tableReader) findDuplicates() {
 	for i, col := range tr.columns {
 		name := col.stored
 		if f := tr.typ.field(name); f != nil && !slices.ContainsFunc(tr.columns, func(c column) bool { return c.stored == cmp.Or(f.Tag, f.Name) }) {
-			name = f.Name // neither "id" nor "Id" is closer to the field ID
+			name = f.Name // no column has the exact name, so "id" and "Id" both mean the field ID
 		}
 		earlier, isDuplicate := first[name]
 		switch {

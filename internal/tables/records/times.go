@@ -37,8 +37,8 @@ var dateLayouts = []string{
 	"Mon, 2 Jan 2006", "Monday, 2 January 2006", "Monday, January 2, 2006",
 }
 
-// timeText returns a time in the notation of RFC 3339. A time without a zone is in UTC. If order
-// has one member, it decides about a date that has two meanings.
+// timeText returns a time in the notation of RFC 3339. A time without a zone is in UTC. A date with
+// two meanings, such as 2/4/2012, is an error unless order is exactly dayFirst or monthFirst.
 func timeText(s string, order DateOrder) (string, error) {
 	// time.Parse also accepts an hour of one digit and a decimal comma, which RFC 3339 does not.
 	if _, err := time.Parse(time.RFC3339Nano, s); err == nil && s[len("2006-01-02T15")] == ':' && !strings.Contains(s, ",") {

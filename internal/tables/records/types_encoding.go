@@ -15,8 +15,8 @@ import (
 // MaxEncodedType is the greatest size of an encoded Type, in bytes.
 const MaxEncodedType = 512 << 10
 
-// encodedType has the fields of a Type. A stub of a deeply nested type refers to another element of
-// the list, through Deeper.
+// encodedType has the fields of a Type. A type that is nested too deep is only a placeholder, a
+// stub. Its field Deeper refers to the element of the list that describes it in full.
 type encodedType struct {
 	Kind     Kind           `json:"kind,omitempty"`
 	Name     string         `json:"name,omitempty"`

@@ -87,6 +87,7 @@ func (t *Text) grow() error {
 		t.buf = append(buf, window...)
 		t.start = 0
 	}
+	// The reader is a stickyErrorReader, which returns either bytes or an error, and never both.
 	n, err := t.r.Read(t.buf[len(t.buf):cap(t.buf)])
 	t.buf = t.buf[:len(t.buf)+n]
 	if err != nil {

@@ -69,7 +69,7 @@ func (p *parquetFile) chooseWholeColumn(row records.Need) {
 }
 
 // noteSpread tells the user if a command takes whole rows, and so gets the parts of a list or map
-// twice.
+// twice. plan.Spread names the lists and maps that have a column for each part besides their own.
 func (p *parquetFile) noteSpread(row records.Need) {
 	if p.plan == nil || !row.IsCommand() || row.ChoosesColumns(namesOf(p.fields)) {
 		return

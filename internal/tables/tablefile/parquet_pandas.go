@@ -65,7 +65,8 @@ func (frame *pandasFrame) isRowNumber(name string) bool {
 }
 
 // addRangeIndex adds the column of an index that has a name and evenly spaced numbers. pandas
-// stores only its range.
+// stores only its range. row describes what the work needs from each row. If the range does not fit
+// the number of rows, the file is a part of a larger table, and the user gets at most a note.
 func (frame *pandasFrame) addRangeIndex(p *parquetFile, row records.Need) {
 	var index struct {
 		Kind, Name        string

@@ -30,7 +30,7 @@ type parquetFile struct {
 	checker      pageChecker
 	maxRecord    int       // largest size of a row, in bytes
 	fields       []*field  // the columns of the table
-	cursors      []*cursor // the columns of the file, which splits lists and structs
+	cursors      []*cursor // one for each leaf of the schema; a list or struct can have several
 	names        []string  // of fields, without the extra column plan.Whole
 	rows         int64
 	hasLostUnits bool // the metadata that would give durations their units cannot be read

@@ -23,7 +23,7 @@ func (p *parquetFile) Schemas() map[string]*records.Schema {
 // schemaOf returns the type of the values that appendField returns as JSON.
 func (p *parquetFile) schemaOf(f *field) *records.Schema {
 	switch {
-	case f.isMapEntry:
+	case f.isMapEntry: // its children are the key and the value
 		return &records.Schema{Kind: records.Map, Elem: p.schemaOf(f.children[1])}
 	case f.column.Repeated():
 		return &records.Schema{Kind: records.List, Elem: p.contentSchema(f)}

@@ -182,7 +182,7 @@ type shredder struct {
 	leaves  [][]parquet.Value // the values of the current row
 	changes *Changes
 
-	rows   []parquet.Row   // since the last call of take
+	rows   []parquet.Row   // since the last call of takeRows
 	joined []parquet.Value // their values
 }
 

@@ -157,7 +157,9 @@ func (c *columnPlan) observe(raw json.RawMessage) {
 	}
 }
 
-// omitted reports whether null in the column is read as a missing key.
+// omitted reports whether null in the column is read as a missing key. If the records have both
+// nulls and missing keys, a declared column reads both as null. Any other column reads both as
+// missing, and plan.Whole keeps the records with a null.
 func (c *columnPlan) omitted() bool { return c.hasMissing && (c.declared == nil || !c.hasNull) }
 
 // hasValue reports whether valid JSON is neither absent nor null.

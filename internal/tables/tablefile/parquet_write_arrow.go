@@ -48,7 +48,8 @@ func describeFields(fields []records.SchemaField) (list []flatObject) {
 	return list
 }
 
-// describeField returns the Field of Arrow that corresponds to schemaNode.
+// describeField returns the Field of Arrow for a schema. Its type corresponds to the type of
+// Parquet that the function schemaNode chooses.
 func describeField(name string, s *records.Schema, nullable bool) flatObject {
 	const (
 		intType, floatType, binaryType, textType, boolType         = 2, 3, 4, 5, 6

@@ -19,7 +19,7 @@ const maxFormatBytes = 1024
 
 // digitPatternOf returns the pattern of the first section of a number format, or nil if it has no
 // leading zeros. Semicolons separate the sections. In them, 0 is a required digit, and # an
-// optional one.
+// optional one. The result is also nil for a format that shows no code, such as a date.
 func digitPatternOf(code string) *digitPattern {
 	if len(code) > maxFormatBytes {
 		return nil

@@ -144,7 +144,8 @@ func (m *mergedCells) fill(row *sheetRow, number int) error {
 	return nil
 }
 
-// advance closes the ranges above a row, and opens those that begin in it.
+// advance closes the ranges above a row, and opens those that begin in it. It drops a range whose
+// first cell has no value.
 func (m *mergedCells) advance(row *sheetRow, number int) error {
 	m.open = slices.DeleteFunc(m.open, func(o openRange) bool { return o.bottom < number })
 	for ; len(m.waiting) > 0 && m.waiting[0].top <= number; m.waiting = m.waiting[1:] {

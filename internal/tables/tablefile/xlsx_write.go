@@ -233,6 +233,7 @@ func (w *sheetWriter) cellOf(r records.TableRow, column int) (records.Cell, int)
 		c.Kind = records.JSONCell
 		w.changes.LongNumbers.add(w.names[column])
 	}
+	// An empty cell with a JSON style means that the record lacks the key, and not that it is null.
 	isAbsent := r.Values[column] == nil
 	return c, mark{shape: r.Shape, isJSON: c.Kind == records.JSONCell || isAbsent}.style()
 }

@@ -95,6 +95,7 @@ func testRemoveJob(t *testing.T, s *suite) {
 		t.Fatal(err)
 	}
 	inspect("", 20_000) // a finished job waits for nothing
+	// A dropped task keeps its ID until its job is removed, and must not prevent that removal.
 	if err := s.Drop(ctx, list[0].ID); err != nil {
 		t.Fatal(err)
 	}

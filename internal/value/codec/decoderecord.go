@@ -43,7 +43,7 @@ func (d *decoder) record(o *Object, m map[string]any) bool {
 
 // recordKey reads key i of a record. Records with the same keys share their memory.
 func (d *decoder) recordKey(i int) string {
-	text := d.Bytes(d.Count(1))
+	text := d.Bytes(d.Count(1)) // a length, and that many elements of 1 byte
 	if i >= maxSharedKeys {
 		return string(text)
 	}
@@ -60,6 +60,7 @@ func (d *decoder) recordKey(i int) string {
 // reads nothing.
 func (d *decoder) jsonScalar() (v any, isScalar bool) {
 	start := d.Offset
+	// A plain value in an interface is encoded as TagWhole, the index of its type, and the value.
 	if d.Byte() == TagWhole {
 		if i := d.Int(); i < len(d.plans) && d.plans[i].Name == "" {
 			switch d.plans[i].Type {

@@ -8,9 +8,9 @@ const (
 	// in an interface …), in levels. Pointers, slices and maps do not count, so a linked list may
 	// be as long as MaxBytes allows.
 	DefaultMaxDepth = 500
-	// DefaultMaxNodes limits the number of references that one call visits, unless MaxBytes is
-	// greater. A reference takes at least a byte, so only memory that is visited repeatedly reaches
-	// this limit first.
+	// DefaultMaxNodes limits the number of references that one call visits. If MaxBytes is greater,
+	// it is the default instead. A reference takes at least a byte, so only memory that is visited
+	// repeatedly reaches this limit first.
 	DefaultMaxNodes = 8 << 20
 )
 

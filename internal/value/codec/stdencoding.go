@@ -126,7 +126,8 @@ func IsStdPackage(pkg string) bool {
 
 // useStdEncoding completes the plan of a standard library struct that is not encoded field by
 // field: it gives the plan an Encoding, or refuses the type. It reports false for all other types.
-// Unless extended is set, it refuses extendedTypes.
+// Only if extended is set are extendedTypes and ErrorTypes encoded field by field in spite of
+// private fields, and only then does reflect.Value, which some errors contain, get an Encoding.
 func useStdEncoding(p *Plan, extended bool) bool {
 	if !IsStdPackage(p.Pkg) || p.Kind != Struct || fieldwiseTypes[p.Type] {
 		return false

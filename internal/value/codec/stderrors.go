@@ -73,8 +73,9 @@ func samplePlan(pointer *Plan) *Plan {
 	return p
 }
 
-// typeOfSample returns the reflect.Type that a sample stands for. It returns any other value
-// unchanged.
+// typeOfSample returns the reflect.Type that a sample stands for. The value is meant for a
+// reflect.Type, so any struct with a single pointer field counts as a sample. Other values are
+// returned unchanged.
 func typeOfSample(v reflect.Value) reflect.Value {
 	if v.Kind() != reflect.Struct || v.NumField() != 1 || v.Field(0).Kind() != reflect.Pointer {
 		return v

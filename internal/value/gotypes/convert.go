@@ -291,7 +291,8 @@ func (c *converter) writeField(s pathStep, p part, to *codec.Plan, private bool)
 	c.private = before
 }
 
-// ignore records a field that has no place in the result.
+// ignore records the name of a field that has no place in the result, unless the field is zero or
+// maxIgnored names are recorded.
 func (c *converter) ignore(field namedPart) {
 	if len(c.ignored) == maxIgnored || field.value.content().isZero() {
 		return

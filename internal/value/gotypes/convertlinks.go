@@ -243,6 +243,8 @@ func (c *converter) translateSteps(target *linkTarget, oldSteps []int, want *cod
 		// changes with its type, so the struct is found by its new type.
 		if fieldPlace.inner != nil {
 			paths := pathsToEmbedded(to, want)
+			// Without exactly one match, return the surrounding struct's type. It is not the wanted
+			// type, so outermostTarget warns that the references no longer share memory.
 			if len(paths) != 1 {
 				return nil, to
 			}
@@ -271,7 +273,7 @@ func (c *converter) placesOfFields(p part, to *codec.Plan) []place {
 	return places
 }
 
-// pathsToEmbedded returns the paths to the embedded structs that have a type.
+// pathsToEmbedded returns the paths from pl to its embedded structs of the type want, at any depth.
 func pathsToEmbedded(pl *codec.Plan, want *codec.Plan) (paths [][]int) {
 	for i, f := range pl.Fields {
 		if !promotesField(pl, f) {

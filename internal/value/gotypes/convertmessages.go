@@ -198,7 +198,7 @@ func (c *converter) checkTarget(field messageValue, from, to *codec.Plan) {
 // writeMessage writes a part for which needsProtobufRules is true.
 func (c *converter) writeMessage(p part, to *codec.Plan) {
 	if isSelfStoredMessage(to) {
-		wire := c.appendMessage(nil, p, codec.PlanOfReflect(to.Type), 0)
+		wire := c.appendMessage(nil, p, codec.PlanOfReflect(to.Type), 0 /* depth */)
 		c.put(codec.AppendString(nil, protobufFormat.prefix+base64.StdEncoding.EncodeToString(wire)))
 		return
 	}
@@ -214,7 +214,7 @@ func (c *converter) writeMessage(p part, to *codec.Plan) {
 				presenceWords[field.target.Bit/codec.PresenceWord] |= 1 << (field.target.Bit % codec.PresenceWord)
 			}
 		case to.IsMessage:
-			unknown = c.appendField(unknown, field, 0)
+			unknown = c.appendField(unknown, field, 0 /* depth */)
 		default: // cells would not find the value among the unknown fields
 			c.fail("%s has no field %q of that type", valuejson.DescribeType(to), field.Field.Name)
 		}

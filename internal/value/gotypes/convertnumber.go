@@ -85,7 +85,9 @@ func widened(f float32) float64 {
 	return wide
 }
 
-// writeNumber writes a real number as a value of another kind.
+// writeNumber writes a real number as a value of another kind, and fails if the number does not
+// fit. No number fits a string. Any other kind that is no real number gets the value by way of
+// JSON.
 func (c *converter) writeNumber(p part, to *codec.Plan) {
 	var fits bool
 	switch {

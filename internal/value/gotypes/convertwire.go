@@ -129,7 +129,7 @@ func (c *converter) appendElement(b []byte, value part, tag codec.ProtoTag, to *
 		c.fail("a %s does not fit the field %s, which has the type %s", codec.ShortID(value.plan()), tag.Name, valuejson.DescribeType(to))
 	case isWireNumber(to.Kind):
 		return appendWireNumber(b, tag, c.wireNumber(value, tag, to))
-	case value.kind() == codec.Struct, isNamedString(value.plan()):
+	case value.kind() == codec.Struct, isNamedString(value.plan()): // a message can be stored as a named string
 		content = c.appendMessage(nil, value, to, depth+1)
 	case value.kind() == codec.String:
 		content = []byte(value.reader().Text())

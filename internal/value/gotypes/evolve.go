@@ -15,6 +15,8 @@ import (
 //
 // isVersionOf decides whether two types are versions of each other. placesIn finds the place of
 // each old field in the new struct, and appendPlaced hands the fields to the converter.
+//
+// A receiver is the struct of a program whose fields are the variables of a namespace.
 
 // IsVersionOf reports whether the type of a sent unit is another version of the type of a variable.
 // The sample needs only the variable's types.
@@ -55,7 +57,7 @@ func (p part) compareVersions(to *codec.Plan) bool {
 		return true
 	case isRealKind(from.Kind):
 		return isRealKind(to.Kind)
-	// The sent struct has begun to store itself, so it arrives as a string.
+	// The new version of the struct encodes itself with its own methods, so it is sent as a string.
 	case from.Kind == codec.String && isBypassed(from.Pkg) && to.Kind == codec.Struct:
 		return from.Name == to.Name
 	case from.Kind != to.Kind, from.Len != to.Len:

@@ -227,7 +227,8 @@ func (s *sentPlanner) keyPlan(from *codec.Plan) *codec.Plan {
 }
 
 // sentField returns a field with its sent plan. If a method writes the JSON of the field, and the
-// tag omits the value, that JSON is empty.
+// tag omits the value, that JSON is empty. An unexported field counts as addressable when its JSON
+// method is chosen, but travels as JSON only if its type can also read that JSON.
 func (s *sentPlanner) sentField(f codec.Field, addressable bool) codec.Field {
 	marshal := s.marshaler(f.Plan, addressable || !token.IsExported(f.Name))
 	if marshal == nil {

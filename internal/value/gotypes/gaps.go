@@ -75,8 +75,8 @@ func hasAnyMethod(methods func(name, method string) bool, names ...string) func(
 
 // CheckShown checks whether jsonText, which was written for a root with the options opt, shows all
 // data of that root. If opt.Gaps is nil, the text is the JSON of encoding/json. The warning names
-// data that the text lacks. If the text has only {} for that data, CheckShown returns a
-// *codec.MismatchError instead.
+// data that the text lacks, except in fields with the tag `json:"-"`. If the text has only {} for
+// that data, CheckShown returns a *codec.MismatchError instead.
 func CheckShown(unit []byte, index int, jsonText []byte, opt valuejson.MarshalOptions) (warning string, err error) {
 	if !MayHaveGaps(unit) || (opt.Gaps != nil && opt.Gaps.IsEmpty()) {
 		return "", nil

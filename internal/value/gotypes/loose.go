@@ -159,7 +159,14 @@ func (p part) looseType() *codec.Plan {
 	return p.plan()
 }
 
-// keepsType reports whether a part keeps its own type in an empty interface.
+// keepsType reports whether a part keeps its own type in an empty interface, instead of getting its
+// looseType. Only a type that every process can decode is kept:
+//
+//   - The mode Exact keeps each such type. Argument keeps it for a value that comes from an
+//     interface, or is the only root.
+//   - The other modes keep a struct of the standard library with unexported fields. Except for
+//     Plain, they also keep a value from an interface whose type consists of predeclared types and
+//     opaque types of the standard library.
 func (m Mode) keepsType(p part) bool {
 	content := p.content()
 	switch {

@@ -100,7 +100,7 @@ func (p part) plan() *codec.Plan     { return p.planner.PlanOf(p.typ) }
 func (p part) isNil() bool {
 	return valuejson.AcceptsNull(p.kind()) && p.reader().Byte() == codec.TagNil
 }
-func (p part) isZero() bool { return p.reader().ReadsZero(p.typ, false /* equal */) }
+func (p part) isZero() bool { return p.reader().ReadsZero(p.typ, false /* ignoreSign */) }
 func (p part) isList() bool { return p.kind() == codec.Slice || p.kind() == codec.Array }
 func (p part) isBytes() bool {
 	return p.kind() == codec.Slice && p.Descs[p.desc().Elem].Kind == codec.Uint8
@@ -344,8 +344,8 @@ type namedPart struct {
 }
 
 // namedParts returns the content of a part for which hasNames is true. It lacks the fields that
-// their tags omit. It also lacks the hidden fields if all of them are zero and the struct has
-// others.
+// their tags omit. If the struct has fields that JSON shows, the result also lacks the hidden
+// fields, provided that all of them are zero or the mode is unstated.
 func (p part) namedParts() (list []namedPart) {
 	if p.kind() == codec.Map {
 		for key, value := range p.entries() {

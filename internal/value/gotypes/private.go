@@ -87,8 +87,9 @@ func (s *privateSearch) check(root reflect.Value) error {
 	return nil
 }
 
-// guardedFields returns the unexported fields of the user's own code that have no tag, and can hold
-// data. It returns none for a type whose JSON method decides what is stored.
+// guardedFields returns the unexported fields of the user's own code that can hold data, and that
+// no tag such as `json:"-"` leaves out. It omits embedded structs, whose fields are promoted. It
+// returns none for a protobuf message, or for a type whose JSON method decides what is stored.
 func (s *privateSearch) guardedFields(sent *codec.Plan) []reflect.StructField {
 	if sent.Kind != codec.Struct || codec.IsMessage(sent.Type) {
 		return nil
@@ -108,8 +109,8 @@ func (s *privateSearch) guardedFields(sent *codec.Plan) []reflect.StructField {
 }
 
 // isOwnPackage reports whether the user can edit a package: it belongs to the main module, to the
-// workspace, or to a module that go.mod replaces by a folder. The executable of a test lists only
-// its main module.
+// workspace, or to a module other than farm that go.mod replaces by a folder. The executable of a
+// test lists only its main module.
 func isOwnPackage(pkg string) bool {
 	modules := linkedModules()
 	host, _, _ := strings.Cut(pkg, "/")
@@ -195,7 +196,8 @@ func hasExportedField(pl *codec.Plan) bool {
 	return pl.Kind == codec.Struct && slices.ContainsFunc(reflect.VisibleFields(pl.Type), reflect.StructField.IsExported)
 }
 
-// mayBeData reports whether a field is more than a lock, a function, a stream or the like.
+// mayBeData reports whether a field is more than a lock, a function, a stream or the like. Of
+// package sync, only a Map holds data.
 func mayBeData(pl *codec.Plan) bool {
 	target := behindPointer(pl)
 	switch {

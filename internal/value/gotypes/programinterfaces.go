@@ -16,7 +16,7 @@ import (
 // Named to find the Go type with a stored name.
 
 // Unbox implements codec.Engine. It accepts each storable type that a new process would find, and
-// declares it.
+// declares it. The returned type is nil if the codec can handle the value without an engine.
 func (t *programTypes) Unbox(_ types.Type, v reflect.Value) (types.Type, reflect.Value, error) {
 	p, known := t.held[v.Type()]
 	if !known {

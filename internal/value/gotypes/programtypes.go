@@ -226,7 +226,7 @@ func findUnstorable(p *codec.Plan, seen map[*codec.Plan]bool) (path, reason stri
 		return "", "a function"
 	case p.Type.Kind() == reflect.UnsafePointer:
 		return "", "an unsafe.Pointer"
-	case p.Kind == codec.Refused, codec.IsLibrary(p.Pkg):
+	case p.Kind == codec.Refused, codec.IsLibrary(p.Pkg): // Reason is empty for a storable type
 		return "", p.Reason
 	}
 	for _, f := range p.Fields {

@@ -203,6 +203,7 @@ func (s *partSearch) findUnfilled(p part, to *codec.Plan, depth int) *codec.Mism
 	return nil
 }
 
+// findUnfilledField is findUnfilled for a value with named parts that fills a struct.
 func (s *partSearch) findUnfilledField(p part, to *codec.Plan, depth int) *codec.MismatchError {
 	members := p.matchFields(to).members
 	var filled []*member

@@ -163,6 +163,7 @@ func (s *sentPlanner) selfStoredPlan(from *codec.Plan) *codec.Plan {
 	}
 	// bypassedPrefix makes the namespace mark the type with InGoForm.
 	pl := &codec.Plan{Kind: codec.String, ID: from.ID, Pkg: bypassedPrefix + from.Pkg, Name: from.Name, Type: from.Type, Encoding: selfEnc}
+	// Unless a tag or protobuf demands the type's own format, byFields can choose its fields.
 	if s.byFields != nil && storesItselfUnasked(pl) && s.byFields(from) {
 		return nil
 	}

@@ -56,7 +56,7 @@ func isSettable(rt reflect.Type) bool {
 		return isIntegerKind(k) && isEnum(rt)
 	case valuejson.ImplementsMarshaler(rt):
 		return k == codec.String && isEnum(rt)
-	case k == codec.Struct: // it has only methods that read, and its JSON must show all fields
+	case k == codec.Struct: // it has no method that writes JSON, so its JSON must show all fields
 		return !slices.ContainsFunc(slices.Collect(rt.Fields()), isHidden)
 	}
 	return true // it writes its stored form

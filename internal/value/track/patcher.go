@@ -53,7 +53,7 @@ func (o *outline) update(c codec.Codec) (revision, error) {
 	}
 	patch := p.takePatch()
 	switch size := len(o.Data) + patch.Growth(); {
-	case size < changes.BlockBytes:
+	case size < changes.BlockBytes: // the unit has become too small to have an outline
 		return revision{}, errMostlyNew
 	case size > c.Limits.MaxBytes:
 		return revision{}, errNoPatch

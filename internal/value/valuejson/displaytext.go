@@ -28,7 +28,8 @@ var (
 
 // DisplayWithMethods is like Display for a value in memory. It writes each part that has a method
 // String as the text of that method, and orders numeric keys as numbers. It returns nil if a JSON
-// method fails. It does not recover the panics of methods.
+// method fails. It does not recover the panics of methods. If the text exceeds maxBytes or is
+// nested too deeply, the result is its beginning, followed by "…".
 //
 // A type of the standard library that has JSON methods, such as time.Time, keeps its JSON.
 func DisplayWithMethods(v reflect.Value, maxBytes int) []byte {

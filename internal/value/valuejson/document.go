@@ -39,7 +39,8 @@ type Node struct {
 	container  int32 // number of the first container that begins at or after start
 }
 
-// Parse checks one JSON value. It accepts the same texts as json.Valid.
+// Parse checks one JSON value. It accepts the same texts as json.Valid. It panics with a
+// *codec.JSONError for an invalid text, and with a *codec.LimitError for a text of 2 GiB or more.
 func Parse(text []byte) *Document {
 	if len(text) > math.MaxInt32 {
 		panic(&codec.LimitError{What: "MaxBytes", Limit: math.MaxInt32, Got: len(text)})

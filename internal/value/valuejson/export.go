@@ -236,7 +236,7 @@ type exportedType struct {
 	columns map[string]string // for the fields whose columns have another name than they have in JSON
 }
 
-// lostField is a field that JSON lacks. That is a loss if it has data.
+// lostField is a field that JSON lacks. That is a loss, unless the field is unexported and empty.
 type lostField struct {
 	Field[int]
 	loss Loss
@@ -341,7 +341,8 @@ func (w *Writer) exportValue(typ int, addressable bool) bool {
 	if desc.Pkg == "time" && desc.Name == "Duration" {
 		exp.addLoss(LostDuration, "")
 	} else if info.hasText {
-		// A composite row loses nothing, because its columns show more than one text would.
+		// A composite row loses nothing, because its columns show more than one text would. The
+		// kinds up to codec.String are the basic ones.
 		isComposite := desc.Kind > codec.String && desc.Kind != codec.Opaque
 		if !isComposite || len(exp.stepsInRow()) > 0 {
 			exp.addLoss(LostText, "")
@@ -405,6 +406,7 @@ func (w *Writer) exportField(typ int, f jsonFieldInfo, addressable bool) bool {
 func (w *Writer) zeroIsValue(typ int) bool {
 	k := w.Descs[typ].Kind
 	isComposite := k == codec.Struct || k == codec.Opaque || k == codec.Array
+	// The kinds below codec.String are bool and the numbers.
 	return k < codec.String || (isComposite && !w.hasMethod(typ, isAddressable, "IsZero"))
 }
 

@@ -799,7 +799,9 @@ func (w *Writer) exactFields(typ int) bool {
 	fields := w.typeInfo(typ).fields
 	return len(fields) == len(w.Descs[typ].Fields) && !slices.ContainsFunc(fields, func(f jsonFieldInfo) bool {
 		k := w.Descs[f.Type].Kind
-		mayOmitData := (f.OmitEmpty || f.OmitZero) && k > codec.Uintptr && k != codec.String // -0 is omitted too
+		// An omitted bool, integer or string comes back as it was. Other kinds may not: an empty
+		// slice comes back as nil, and -0 as 0.
+		mayOmitData := (f.OmitEmpty || f.OmitZero) && k > codec.Uintptr && k != codec.String
 		return len(f.Path) > 1 || mayOmitData
 	})
 }

@@ -206,6 +206,7 @@ func (w *methodWriter) entries(v reflect.Value) error {
 		value reflect.Value
 	}
 	keyType := v.Type().Key()
+	// The kinds up to codec.String are the basic ones, whose values have a text.
 	asPairs := codec.ReflectKinds[keyType.Kind()] > codec.String && !keyType.Implements(textMarshaler)
 	var entries []entry
 	for k, e := range v.Seq2() {

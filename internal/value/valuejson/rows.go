@@ -107,7 +107,7 @@ func (r *Rows) walk(data []byte, index int, rows *rowWriter) (losses []Loss, err
 }
 
 // writeWhole passes on the JSON of a value that is no slice or array. It can still be a list, as a
-// matrix is.
+// matrix is. With Elements, each element of such a list is a row.
 func (r *rowWriter) writeWhole(text []byte) {
 	if r.Elements && text[0] == 'n' && r.root.Kind == ListColumn { // a nil pointer or interface among lists
 		return

@@ -27,7 +27,8 @@ import (
 //   - Maps are objects with sorted keys, or lists of [key, value] if the keys have no basic type.
 //   - Errors of the standard library are their text.
 //   - A value that occurs again, or that contains itself, is {"$ref": path}.
-//   - A value that exceeds the limits is {"$truncated": true}.
+//   - A value that exceeds the limits is {"$truncated": true}. A string or []byte keeps its
+//     beginning in that object, under the key "$string" or "$base64".
 //
 // The error is a *codec.CorruptError.
 func View(data []byte, index int, lim ViewLimits) (j json.RawMessage, err error) {

@@ -56,6 +56,7 @@ type Result struct {
 }
 
 // ResultAt returns the result of the input with an index in a task. That input must have succeeded.
+// A result without JSON has only the field Missing.
 func ResultAt(outcome *api.Outcome, index int) Result {
 	result := Result{JSON: elementAt(outcome.GetResults(), index), Exact: elementAt(outcome.GetEncoded(), index)}
 	// Both Encoded and Exact can have the result in farm's own encoding.

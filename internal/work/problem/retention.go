@@ -73,8 +73,8 @@ func (f *finder) expiredFailures() {
 	}
 }
 
-// FormatRetention describes the time for which tasks stay. It rounds down, so that the text never promises too
-// much.
+// FormatRetention describes the time for which tasks stay. It rounds down, so that the text never
+// promises too much.
 func FormatRetention(d time.Duration) string {
 	const day = 24 * time.Hour
 	switch {

@@ -174,8 +174,10 @@ func (f *finder) failedTasks() {
 	if overview.GetUnheard() != nil { // without that group, all failed tasks count as unheard
 		unheard = overview.Unheard.Count
 	}
-	groups := overview.GetFailures()      // the largest one gives the example
-	if overview.GetUnconfirmed() != nil { // that group may consist of calls, so take another one
+	// The problem names one task of groups[0], which is normally the largest group of failures. If
+	// there are unconfirmed calls, that group may consist of them, so take a group without calls.
+	groups := overview.GetFailures()
+	if overview.GetUnconfirmed() != nil {
 		groups = []*api.FailureGroup{cmp.Or(overview.Awaited, overview.Unheard)}
 	}
 	if failed := unheard + awaited; failed > 0 {
@@ -194,7 +196,7 @@ func (f *finder) failedTasks() {
 
 // seeFailed returns the command that lists the failed tasks. A healthy service can decline
 // thousands of calls. If such answers would fill the first page, the command lists only the
-// failures with the given hearing.
+// failures that are unheard or those that are unconfirmed, as hearing says.
 func (f *finder) seeFailed(hearing source.Hearing) remedy {
 	if f.Overview.GetAnswers() > maxListedAnswers {
 		return see("farm task list --state " + hearing.String())
@@ -217,7 +219,7 @@ func (f *finder) jobClause(failed uint64) string {
 	}
 }
 
-// addExample adds a task of the largest group to a problem.
+// addExample adds a task of the first group, if there is one, and its error to a problem.
 func addExample(p *api.Problem, groups []*api.FailureGroup) {
 	if len(groups) > 0 {
 		p.Task = groups[0].Task

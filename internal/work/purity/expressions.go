@@ -55,7 +55,8 @@ func tuple(results []value) (v value) {
 	return v
 }
 
-// evalList returns exactly n values: those of the expressions, or the results of the only one.
+// evalList returns exactly n values: those of the expressions, or the results of the only one. It
+// evaluates all expressions, even if n is smaller than their number.
 func (f *frame) evalList(list []ast.Expr, n int) []value {
 	values := make([]value, max(n, len(list)))
 	for i, x := range list {

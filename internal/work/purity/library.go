@@ -101,7 +101,7 @@ func (a *analysis) callLibrary(fn *types.Func, receiverType types.Type, receiver
 		// These call the method with the same name of their first argument.
 		receiver = c.arg(0)
 		c.args = c.args[min(1, len(c.args)):]
-		return a.invoke(a.dispatch(receiver, fn.Signature().Params().At(0).Type(), fn, 0), c)
+		return a.invoke(a.dispatch(receiver, fn.Signature().Params().At(0).Type(), fn, 0 /* depth */), c)
 	case "slices.MinFunc", "slices.MaxFunc":
 		a.invoke(c.arg(1), call{site: c.site})
 		return a.load(partsAt(c.arg(0).targets(), elementStep), cmp.Or(c.result, types.Type(invalidType)))
@@ -198,7 +198,7 @@ func shareOwner(result, v value) {
 func (a *analysis) draw(v value, t types.Type, c call) {
 	for _, name := range []string{"Uint64", "Int63"} {
 		m := types.NewFunc(0, nil, name, types.NewSignatureType(nil, nil, nil, nil, nil, false))
-		a.invoke(a.dispatch(v, t, m, 0), call{site: c.site})
+		a.invoke(a.dispatch(v, t, m, 0 /* depth */), call{site: c.site})
 	}
 }
 
@@ -235,7 +235,7 @@ func (a *analysis) passToLibrary(name string, sig *types.Signature, i int, c cal
 		}
 	case isInterface: // it can call each method, as sort.Sort and io.Copy do
 		for m := range iface.Methods() {
-			a.invoke(a.dispatch(arg, argType, m, 0), call{site: c.site})
+			a.invoke(a.dispatch(arg, argType, m, 0 /* depth */), call{site: c.site})
 		}
 	default: // it can be a function, or have functions in its fields
 		for _, r := range arg {

@@ -45,7 +45,7 @@ type analysis struct {
 	bodies    map[*types.Func]*ast.FuncDecl
 	methods   map[string][]*types.Func // by name
 	variables map[*types.Var]*object   // of packages, including those of libraries
-	watched   map[*types.Var]bool      // the user's package variables without the mark
+	watched   map[*types.Var]bool      // the user's package variables without //farm:cache
 
 	steps           int                   // number of the statements so far, and of the possible targets of calls
 	objects         int                   // number of objects so far

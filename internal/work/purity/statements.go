@@ -111,7 +111,7 @@ func (f *frame) run(s ast.Stmt) {
 }
 
 // discard evaluates an expression whose value is not used. A receive of that kind only waits, as
-// for a semaphore.
+// for a semaphore, so it does not count as a change of its channel.
 func (f *frame) discard(x ast.Expr) {
 	if receive, ok := ast.Unparen(x).(*ast.UnaryExpr); ok {
 		x = receive.X
@@ -195,6 +195,7 @@ func (f *frame) setsUnusedDefault(s *ast.IfStmt) bool {
 		return false
 	}
 	places := f.place(x)
+	// Nothing is certain about a place that has an owner, which is a package variable.
 	mayBeNil := func(p place) bool { return p.owner != nil || len(p.content.part(p.path).targets()) == 0 }
 	return len(places) > 0 && !slices.ContainsFunc(places, mayBeNil)
 }

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// This file has the messages for a script that starts again: the line for a command that is
-// skipped, and the refusal with the ways to proceed. The library, the command and the notebook
-// share them.
+// This file has the notices for the tasks and steps that a script skips when it starts again. The
+// library, the command and the notebook share them. rerun_refusal.go has the refusal of such a
+// script.
 
 // Date returns a time as the lines about a repeated script show it.
 func Date(t time.Time) string { return t.Local().Format("2006-01-02 15:04 MST") }

@@ -49,8 +49,8 @@ func SinglePanic(failure string) string {
 }
 
 // MissesFile reports whether the failure of a program or command is about a missing or forbidden
-// file. It reports false if the worker could not start the program, because the message then has
-// advice of its own.
+// file. It reports false if the worker could not start the program, or if farm has added a note
+// about the sandbox, because the message then has advice of its own.
 func MissesFile(failure string) bool {
 	failure = strings.ToLower(failure)
 	if strings.HasPrefix(failure, "cannot start ") || strings.Contains(failure, "farm: the sandbox ") {

@@ -73,7 +73,7 @@ func (r *Reminder) LogIfDue(problem error) {
 	}
 }
 
-// Due reports whether Say would log the problem.
+// Due reports whether LogIfDue would log the problem.
 func (r *Reminder) Due() bool { return time.Now().After(r.next) }
 
 // Reset records that the problem has passed, so that the delay RemindAfter begins again.

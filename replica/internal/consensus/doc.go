@@ -15,7 +15,7 @@
 //   - The disk keeps what fsync has confirmed, or reports an error.
 //   - The network may lose, delay, repeat and reorder messages.
 //   - A process may pause at any instruction for any time.
-//   - Peers are trustworthy: the raft port has no authentication.
+//   - Peers are trustworthy. Without a [Guard], the raft port has no authentication.
 //
 // Clocks may differ. Safety does not depend on time: reads count messages instead.
 //

@@ -141,7 +141,7 @@ func (in *inbound) passEntries(rpc raft.RPC, req *raft.AppendEntriesRequest) {
 
 // skipCommitted removes all references to the entries up to base from a message, because the log no
 // longer has them. These entries are committed, so each leader whose term raft accepts has the same
-// entries.
+// entries. skipCommitted also limits the commit index of every message to the message's last entry.
 func skipCommitted(req *raft.AppendEntriesRequest, base uint64) {
 	// raft commits its own last entry if the leader's commit index is beyond that entry. But the
 	// message proves only that the logs are equal up to the last entry of the message.

@@ -69,7 +69,7 @@ func openWAL(dir string, segmentSize int, log hclog.Logger) (store, error) {
 }
 
 // GetLog implements raft.LogStore. raft-wal panics if a damaged entry contains a number that
-// overflows.
+// overflows, and GetLog turns that panic into an error.
 func (s walStore) GetLog(index uint64, l *raft.Log) (err error) {
 	defer func() {
 		if p := recover(); p != nil {

@@ -50,7 +50,8 @@ func (v *verifiedFiles) add(h chunk.Hash, modified time.Time) {
 func (k *Keeper) Wanted(ctx context.Context, hashes []chunk.Hash) []chunk.Hash {
 	return k.selectLacking(hashes, func(h chunk.Hash, stateSize uint64) bool {
 		info, err := os.Stat(k.dir.Path(h))
-		// The file is missing, or has not changed since it was read.
+		// The file is missing, or has not changed since it was read. Read an unchanged file again
+		// only if this node has recently found damage.
 		if err != nil || k.verified.has(h, info.ModTime()) {
 			return k.needsNoResend(h, stateSize, k.hasRecentDamage())
 		}

@@ -18,7 +18,7 @@ import (
 // calls a method wrongly, and a stray message goes to a namespace in which nothing could run it.
 
 // checkMessages returns the report of an attempt unchanged, or a failed report if the attempt has
-// sent a message that could never be delivered.
+// sent a message that could never be delivered. It does not check the reports of handlers.
 func (s *session) checkMessages(report *api.Complete) *api.Complete {
 	if len(report.Misfits)+len(report.Submits) == 0 || s.HasHandlers() {
 		return report

@@ -53,7 +53,8 @@ func (d *Dispatcher) addLeaderFacts(report *record.Complete) {
 			d.traceChildren(state, report)
 		})
 	}
-	// Files that a task keeps only by default share a limited space, which the report must state.
+	// The farm also keeps the files of a task that has not asked for it. All such files share a
+	// limited space, whose size the scheduler takes from the report.
 	if report.Files != nil {
 		d.store.FSM.View(func(state *scheduler.State) { apiconv.MarkDefaultFiles(state, report, d.DefaultSpace().Load()) })
 	}

@@ -56,7 +56,9 @@ func (s *session) prepareReport(report *api.Complete) (*api.Complete, error) {
 }
 
 // checkAccess returns the report of a transaction, or a failure if the task may not read or write
-// what it has reported. ownerToken is the token that has submitted the task, if that is known.
+// what it has reported. If the task reads an earlier version, checkAccess removes the writes and
+// the subtasks from the report. ownerToken is the token that has submitted the task, if that is
+// known.
 func (s *session) checkAccess(report *api.Complete) (checked *api.Complete, ownerToken string) {
 	var invalid, denied error
 	s.dispatcher.store.FSM.View(func(state *scheduler.State) {

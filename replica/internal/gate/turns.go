@@ -18,7 +18,7 @@ type handshakeTurns struct {
 }
 
 func newHandshakeTurns(n int) *handshakeTurns {
-	const unusedLimit = 0 // the gate limits its strangers, and only they wait here
+	const unusedLimit = 0 // only connections that await admission wait here, and the gate limits them
 	return &handshakeTurns{free: n, waiting: newSocketGroup(unusedLimit)}
 }
 

@@ -154,7 +154,8 @@ func (s *Session) addInputs(state *scheduler.State, task *record.Task, assignmen
 }
 
 // permitFeatures sets the flags without which a worker of release 0.11 does not use a feature. The
-// field Kind of the assignment must already be set.
+// message Assign in farm.proto explains each flag. The field Kind of the assignment must already be
+// set.
 func (s *Session) permitFeatures(task *record.Task, assignment *api.Assign) {
 	isMethod := isProgram(task) && task.Namespace != ""
 	assignment.MayCheckpoint = true
@@ -254,8 +255,9 @@ func jobDescription(state *scheduler.State, id string) *api.JobSpec {
 	return spec
 }
 
-// valueIsResult reports whether the value of a task is a result of its job. That is so if the tasks
-// of the job have one input each, and the task has the same kind and handler as the job.
+// valueIsResult reports whether a task has its job's result as a single value, in place of a list
+// of results. That is so if the tasks of the job have one input each, and the task has succeeded
+// and has the same kind and handler as the job.
 func valueIsResult(state *scheduler.State, task *record.Task) bool {
 	if task.Options == nil || task.State != record.Succeeded {
 		return false

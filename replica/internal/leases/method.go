@@ -30,8 +30,8 @@ func addMethod(state *scheduler.State, task *record.Task, assignment *api.Assign
 	if deployment == nil {
 		// OtherCode names a message with another program that waits in the namespace.
 		assignment.OtherCode = state.MessageWithOtherProgram(task)
-		// HasNewCode means that no later call, whose program could be newer, has run before this
-		// one.
+		// HasNewCode means that no call that was submitted later, and whose program could be newer,
+		// has run before this task. From the second round of a loop on, that is not certain.
 		isLaterRound := assignment.Step.GetRound() > 1
 		assignment.HasNewCode = task.StartsInOrder() && !isLaterRound
 		return

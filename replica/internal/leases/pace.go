@@ -44,7 +44,8 @@ type sessionPace struct {
 	grace        time.Duration // greatest farmPace.grace since the stream broke
 }
 
-// updatePaceFactor adapts the factor to the number of workers.
+// updatePaceFactor adapts the factor to the number of workers. Its first call in a leadership also
+// sets connectTime.
 func (t *SessionTable) updatePaceFactor(state *scheduler.State) {
 	workers := len(state.Workers())
 	// connectTime is computed once for each leadership. It covers the longest lease that the

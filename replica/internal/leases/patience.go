@@ -209,7 +209,7 @@ func (r *review) handleExpiredLease(worker *record.Worker, lost *record.WorkerLo
 	awaitsSession := session == nil && r.isConnecting(contact)
 	if contact.proposed || awaitsSession || r.justWoke() { // a later review decides
 		if session != nil {
-			session.reportedLost = false
+			session.reportedLost = false // so that LostWorkers returns the worker again
 		}
 		return
 	}

@@ -37,6 +37,7 @@ func (s *Session) Commands(msg *api.FromWorker) ([]record.Command, error) {
 		cmds = append(cmds, &record.WorkerSlots{Worker: s.worker, Incarnation: s.incarnation, Slots: msg.Resize.Slots})
 	}
 	if len(msg.Returns) > 0 {
+		// Forgot names the namespaces that the worker no longer has in memory.
 		cmd := &record.Return{Worker: s.worker, Incarnation: s.incarnation, LacksNamespace: len(msg.Forgot) > 0}
 		for _, attempt := range msg.Returns {
 			cmd.Attempts = append(cmd.Attempts, record.AttemptRef{Task: attempt.Task, Number: attempt.Attempt})

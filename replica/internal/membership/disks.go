@@ -60,7 +60,7 @@ func (d *disks) get(node string) (folder.Disk, bool) {
 
 // CheckDisks makes the farm refuse new work when the nodes with enough free space are no longer a
 // majority, and accept it again when they are. Before it refuses work, the farm removes the files
-// of loops that clients have already downloaded.
+// of loops that clients have already downloaded. CheckDisks also updates DefaultSpace.
 func (m *Members) CheckDisks(ctx context.Context) {
 	m.disks.checkMu.Lock()
 	defer m.disks.checkMu.Unlock()

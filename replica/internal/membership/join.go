@@ -68,7 +68,8 @@ func (m *Members) joinOrFound(ctx context.Context) error {
 }
 
 // tryJoinOrFound makes one attempt to become a member. done is true if no further attempt is
-// needed or useful. Otherwise the error explains why the node is not a member yet.
+// needed or useful. Otherwise the error explains why the node is not a member yet. If that error is
+// ErrJoin, the caller must give up too.
 func (m *Members) tryJoinOrFound(ctx context.Context) (done bool, err error) {
 	if m.store.Raft.Bootstrapped() {
 		return true, nil // another node founded the cluster, or a leader added this one

@@ -35,7 +35,8 @@ func (m *Members) reconcileKeys(ctx context.Context) {
 			return
 		}
 		member, isMember := findMember(servers, nodeKey.Node)
-		// Recover changes the instance, so this node also knows itself by its key.
+		// A recovery gives the data folder a new instance, so this node also recognises its own
+		// entry by the key.
 		isKeyOfMember := isMember && (instanceOf(member) == nodeKey.Instance || nodeKey.Key == m.keys.Key)
 		cmd := &record.ChangeMember{Key: nodeKey.Key}
 		switch {

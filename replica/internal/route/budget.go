@@ -101,7 +101,8 @@ func (r *Router) admitLargeCall(c *Call) bool {
 	if release == nil {
 		return false
 	}
-	// The cleanup releases the credit of a call that is dropped without an answer.
+	// The cleanup releases the credit of a call that is dropped without an answer. A second call
+	// of release does nothing.
 	runtime.AddCleanup(c.Call, func(release func()) { release() }, release)
 	send := c.Reply
 	c.Reply = func(reply *api.Reply) {

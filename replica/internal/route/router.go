@@ -38,6 +38,9 @@ import (
 //	  Forward                the leader, if this node does not lead
 //	  answerReads            this leader, after a read barrier
 //	  CallServer.Write       this leader, through the log
+//
+// The floor is record.FloorLevel, the lowest feature level at which a farm serves. Most requests
+// wait until the state of this node has reached that level.
 
 // HoldTime is the longest wait of a call for a leader. It is longer than an election.
 const HoldTime = 3 * time.Second
@@ -189,7 +192,7 @@ func (r *Router) Do(grpcStream api.Farm_DoServer) error {
 }
 
 // receiveCalls handles calls until the client disconnects or closes its side. It returns an error
-// only if there is no credit for the calls.
+// only if there is no credit for the calls, or if read-only tokens have too many open calls.
 func (r *Router) receiveCalls(grpcStream api.Farm_DoServer, stream *Stream) error {
 	reply, replyToRead := stream.reply, stream.replyToRead // allocate these closures only once
 	onlyReads := stream.callShare != nil

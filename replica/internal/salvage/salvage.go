@@ -48,7 +48,7 @@ func Open(ctx context.Context, dirs []string) (*Farm, error) {
 	}
 	f := &Farm{scratch: scratch}
 	if err := f.load(ctx, dirs); err != nil {
-		_ = f.Close() // it would repeat a failure of the machine
+		_ = f.Close() // its error can repeat the failure of the machine that err reports
 		return nil, err
 	}
 	return f, nil

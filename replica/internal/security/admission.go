@@ -55,7 +55,9 @@ const (
 )
 
 // admit decides on a new connection. A key can be so new that this node does not know it yet. So
-// admit refuses a key for good only when the node has caught up with the leader.
+// admit refuses a key for good only when the node has caught up with the leader. If that takes
+// longer than admitTimeout, it returns errUndecided, or errStarting on a node that does not know
+// the keys of the farm yet.
 func (g *Guard) admit(ctx context.Context, identify func() (Caller, error)) (Caller, error) {
 	ctx, cancel := context.WithTimeout(ctx, admitTimeout)
 	defer cancel()

@@ -28,7 +28,7 @@ import (
 // rule describes who may make a request.
 type rule struct {
 	right    record.Right // a token needs one of these rights; 0: the request is only for nodes
-	needsKey bool         // callers without a token are refused, even if the farm still accepts them
+	needsKey bool         // anonymous callers are refused, except for methods of an unsecured node
 
 	// The object to which a token with patterns must apply. At most one of these names is set.
 	namespace string
@@ -155,7 +155,7 @@ func (g *Guard) CheckMethod(ctx context.Context, method string) error {
 		return status.Error(codes.PermissionDenied, "only the nodes of the farm can use this method")
 	case isAnonymous && methodRule.needsKey && !g.keys.Open():
 		return ErrNoToken
-	case !hasToken:
+	case !hasToken: // a node, or an anonymous caller that the farm still accepts
 		return nil
 	}
 	err = errUndecided // stays if the node is stopping

@@ -274,8 +274,8 @@ func (g *Guard) FollowTrust(ctx context.Context) {
 	defer tick.Stop()
 	var checkedIndex uint64 // log index of the last successful check; 0 if one is due
 	for {
-		// Check only after new log entries, because only these can end a right. An idle leader may
-		// have thousands of connections.
+		// Check only after new log entries, because only these can end a right: even a token
+		// expires by the log time. An idle leader may have thousands of connections.
 		if applied := g.store.FSM.Applied(); checkedIndex == 0 || applied != checkedIndex {
 			g.keys.Learn(g.store.Trust())
 			checkedIndex = applied

@@ -204,7 +204,8 @@ func (c *change) handlePlanError(id string, err error) {
 	s.router.Retry(c.call, err)
 }
 
-// wasUndone reports whether a removal or restore has taken away the effect of a set's task.
+// wasUndone reports whether a removal or restore has taken away the effect of a set's task. A
+// successful task is decided by receipts only if it has lost its own receipt.
 func (c *change) wasUndone(task *record.Task) (isGone bool) {
 	c.service.store.FSM.View(func(state *scheduler.State) {
 		isGone = task.State == record.Succeeded && state.Ledgers().IsDecidedByReceipts(task)
@@ -291,7 +292,7 @@ func (c *change) finish(task *record.Task) {
 // refusal returns the final error for a change that package namespace does not allow.
 func (c *change) refusal(err error) error {
 	if headroom.IsRefusal(err) {
-		return err // submit must still recognise the refusal for lack of memory
+		return err // handlePlanError must still recognise the refusal for lack of memory
 	}
 	return &transfer.RefusedError{Err: values.NamespaceError(c.req.Namespace, c.req.Key, err)}
 }

@@ -31,7 +31,7 @@ func (s *Service) commitSets(call *route.Call, req *api.Commit) {
 	isRepeated := false
 	s.store.FSM.View(func(state *scheduler.State) {
 		task := state.Task(req.GetId())
-		// Reserves is true for a reservation with this ID whose commit has not arrived.
+		// A reservation has the ID and the kind of the commit that it awaits, but is no repetition.
 		isRepeated = task != nil && task.Kind == record.Commit && task.By == call.By && !task.IsOpenReservation()
 	})
 	switch {

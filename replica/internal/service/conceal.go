@@ -23,7 +23,9 @@ func mustConceal(call *route.Call, reply *api.Reply) bool {
 	switch result := reply.Result.(type) {
 	case *api.Reply_Task:
 		v := result.Task
-		isAcknowledgement := v.Submitted == 0 // it contains nothing that the caller has not sent
+		// A task without a time of submission only acknowledges a call, and contains nothing that
+		// the caller has not sent.
+		isAcknowledgement := v.Submitted == 0
 		return !isAcknowledgement && !token.Sees(record.Scope{By: v.By, Namespace: v.Namespace, Queue: v.Queue, Needs: v.Needs, Imports: v.Imports})
 	case *api.Reply_Job:
 		return !token.SeesJob(result.Job.By)
@@ -72,7 +74,8 @@ func (s *Service) filterStatus(call *route.Call, status *api.Status) error {
 	}
 	status.Workers = slices.DeleteFunc(status.Workers, func(w *api.WorkerInfo) bool {
 		w.SetAside = slices.DeleteFunc(w.SetAside, func(a *api.SetAside) bool { return !token.SeesJob(a.By) })
-		// A worker without handlers can run the cells of any token, so it stays, without its owner.
+		// A worker that has labels but no handlers can run the cells of any token, so it stays,
+		// without its owner. Any other worker stays if the token applies to one of its handlers.
 		if !kinds.HasHandlers(w.Has) && len(w.Has) > 0 {
 			w.By = ""
 			return false
@@ -85,7 +88,7 @@ func (s *Service) filterStatus(call *route.Call, status *api.Status) error {
 		r.Queues = slices.DeleteFunc(r.Queues, func(q *api.QueueRetention) bool { return q.Queue != "" && token.CoversQueue(q.Queue).Code != record.OK })
 	}
 	// Each client asks for the members every second, with a stale read. That answer is not worth a
-	// recount.
+	// recount, so it loses its counts. With Own, the caller asks what this node itself knows.
 	if call.Stale && call.GetStatus() != nil && !call.GetStatus().Own {
 		status.Queues = nil
 		status.Queued, status.Running, status.Succeeded, status.Failed, status.Cancelled = 0, 0, 0, 0, 0

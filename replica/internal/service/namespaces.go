@@ -29,7 +29,7 @@ func (s *Service) getNamespace(call *route.Call, req *api.GetNamespace) {
 		if req.WholeRound { // a member of a running loop shows its last whole round
 			content = content.AfterRounds([]string{req.Name}, present.Membership)
 		}
-		if content == nil {
+		if content == nil { // AfterRounds passes a nil state on
 			pinHasEnded = true
 			return
 		}

@@ -39,7 +39,9 @@ func (s *Service) addProblems(status *api.Status, by string, limited *record.Tok
 	s.store.FSM.View(func(state *scheduler.State) {
 		facts.Paused = state.Paused()
 		facts.Limits = NearLimits(state.LimitUsagesSeenBy(limited))
-		facts.Backlog = state.LargestBacklog() // a limited token does not see the limit of memory
+		// The backlog needs no filter. It appears only in the problem about the limit of memory,
+		// which a token with patterns does not see.
+		facts.Backlog = state.LargestBacklog()
 		facts.ExpiredFailures = expiredFailures(state.ExpiredFailures(s.indexTime()), limited)
 		logTime := facts.Now - state.Shift // facts.Now is calendar time
 		facts.IdleJobs = s.Problems.IdleJobs(state, limited, logTime)

@@ -33,6 +33,7 @@ func (s *Service) Read(call *route.Call) {
 	case *api.Call_SearchTasks, *api.Call_GetOverview, *api.Call_ListAttempts, *api.Call_GetActivity, *api.Call_CountCalls:
 		s.startLongRead(call, func() { s.answerFromIndex(call) })
 	case *api.Call_ListTasks:
+		// A token that applies only to some names sees only some tasks, which takes a search.
 		if call.Limited != nil {
 			s.startLongRead(call, func() { s.listVisibleTasks(call) })
 			return

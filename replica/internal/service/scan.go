@@ -23,6 +23,7 @@ const holdEndedText = "the node no longer keeps the moment of the read"
 // serveScan answers a ReadVariables that has the number of a scan. The first request has Pin, and
 // makes the node hold the present index. The last request has Release.
 func (s *Service) serveScan(call *route.Call, req *api.ReadVariables) {
+	// Pinned and Held tell the client that the node keeps out.Index for this scan.
 	out := &api.VariableList{Index: req.At, Pinned: true, Held: true}
 	reply := &api.Reply{Seq: call.Seq, Result: &api.Reply_Variables{Variables: out}}
 	if req.Release {
@@ -51,6 +52,7 @@ func (s *Service) readScanPage(out *api.VariableList, req *api.ReadVariables, by
 		keys = keys[:min(len(keys), keysPerView)]
 		isHeld := false
 		s.store.FSM.View(func(present *scheduler.State) {
+			// Moment returns nil unless a scan holds the index.
 			isHeld = s.store.FSM.Moment(out.Index) != nil
 			if !isHeld {
 				return

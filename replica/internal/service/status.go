@@ -127,8 +127,8 @@ func quarantineViews(state *scheduler.State, w *record.Worker) (list []*api.SetA
 }
 
 // usableDiskSpace returns the bytes that each node with a known disk can still store before it
-// refuses new work. Each node stores all data, so nodes with the same host share their space. In a
-// local farm, they share their files too.
+// refuses new work. Each node stores all data, so nodes with the same host divide their space. The
+// nodes of a local farm do not, because they share one copy of their files (Copies.Shared).
 func usableDiskSpace(nodes []*api.NodeInfo) uint64 {
 	host := func(node *api.NodeInfo) string {
 		name, _, _ := net.SplitHostPort(node.Raft) // a node without a valid address has a disk of its own

@@ -54,7 +54,8 @@ func (w *storeWaits) forget(command string) {
 }
 
 // awaitStores asks the loops that a command affects to store, and waits for them. It reports
-// whether the command can follow. Otherwise the call needs no further answer.
+// whether the command can follow. If not, awaitStores has already failed, retried or dropped the
+// call.
 func (s *Service) awaitStores(call *route.Call, cmd record.Command) bool {
 	call.ReleaseCredit() // take the call out of the budget of requests while it waits
 	key := string(store.Encode(cmd))

@@ -151,7 +151,8 @@ func (s *Service) submitAndWait(call *route.Call, cmd *record.Submit, then func(
 
 // handleNoTask continues a call of submitAndWait whose proposal has failed or has created no task.
 func (s *Service) handleNoTask(call *route.Call, cmd *record.Submit, result record.Result, err error) {
-	// Chunks that this node has uploaded for its own change can be uploaded again.
+	// Chunks that this node has uploaded for its own change can be uploaded again. Such a change
+	// is not of the kind Run, and is not an import that restores timers from a backup.
 	ownChunksExpired := result.Code == record.Missing && cmd.Kind != record.Run && cmd.Timers == nil
 	switch {
 	case err != nil:

@@ -112,7 +112,7 @@ func (s *Service) runOperation(call *route.Call, op *apiconv.Operation) {
 		call.FailWith(refused.Err)
 	case err != nil:
 		call.Fail(api.Code_INVALID, "%v", err)
-	case cmd == nil: // the node is stopping
+	case cmd == nil: // View has not called the function, because the node is stopping
 		s.router.Forward(call)
 	case needsStores:
 		s.life.Go(func() {

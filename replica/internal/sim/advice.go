@@ -39,6 +39,7 @@ func (t *expectedTask) isHeard() bool {
 	}
 	// The sender of a request gets a reply, and so hears an error that the method has returned.
 	isDeclinedRequest := t.call.reply != nil && t.call.declined && t.finalState == record.Failed
+	// isFront marks the call of a web front, and replied a request whose reply has got its outcome.
 	return t.call.isFront || t.call.replied || t.awaited || t.hasCaller() || isDeclinedRequest
 }
 

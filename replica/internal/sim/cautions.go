@@ -56,7 +56,7 @@ func (o *operator) harmOfRetry(task *expectedTask) string {
 
 // isOrdinaryMessage reports whether a task is a call that a method has sent, that a deployment
 // still serves, and whose retry depends on no other task. A bound call is a named timer or a reply.
-// An orphaned call was sent to itself by an object that has been removed since.
+// An orphaned call is one that an object has sent to itself before the object was removed.
 func (o *operator) isOrdinaryMessage(task *expectedTask) bool {
 	if task.call == nil || task.call.sender == "" || task.step != nil {
 		return false

@@ -266,7 +266,9 @@ func (c *checker) commit(index uint64, data []byte) uint64 {
 	c.enqueueDue()
 	c.followEffects(nil, record.Result{}, c.state.Effects()) // the effects of the passing time
 	for _, sent := range cmds {
-		cmd, isFront := withoutToken(sent) // isFront: the command has come with a token
+		// isFront means that a simulated web front has sent the command, with a token of the role
+		// "call".
+		cmd, isFront := withoutToken(sent)
 		before := c.priorState(cmd)
 		result := c.state.Step(sent)
 		workBudget = max(workBudget, workBudgetOf(c.state.Memory()))

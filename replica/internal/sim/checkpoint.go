@@ -62,6 +62,9 @@ func (w *worker) checkLoaded(exec *execution, loaded, reads []byte, before *reco
 		w.world.fail("progress", "attempt %d of task %s gets %q, which is not its newest checkpoint", exec.Number, exec.Task, loaded)
 	case hasLoaded:
 		w.world.stats.Resumed++
+	// The attempt got nothing, although an earlier attempt has saved with the same reads. A task in
+	// a namespace is exempt: its checkpoint also depends on the version of the namespace, which
+	// describeReads leaves out.
 	case newest != nil && newest.Attempt < exec.Number && exec.Namespace == nil && bytes.HasPrefix(newest.Data, reads):
 		w.world.fail("progress", "attempt %d of task %s does not get the checkpoint %q", exec.Number, exec.Task, newest.Data)
 	}
@@ -76,8 +79,9 @@ func (e *execution) describeReads() (b []byte) {
 	if e.Namespace != nil {
 		b = fmt.Append(b, e.cachedItems())
 	}
-	// For a transaction, the versions of its namespaces count, but not their times: a transaction
-	// in a series does not know these.
+	// For a transaction, the versions of its namespaces count, but not the times of these versions.
+	// A transaction in a series does not know those times, because the leader has assigned it
+	// before the earlier transactions with the same namespaces have committed.
 	if e.Shared != nil {
 		versions := map[string]uint64{}
 		for _, n := range e.Shared.Namespaces {

@@ -123,6 +123,7 @@ func (e *execution) sendInLoop(r *api.Complete, namespace string, w work) *api.S
 // must append to sentKey.
 func (e *execution) addEffect(r *api.Complete) (sent string) {
 	world, place := e.worker.world, e.Place()
+	// roll stands for a random number. Its shifts below give each decision other bits.
 	roll := hashOf(fmt.Sprint("effect ", e.Task, e.Number, world.now))
 	isAwaited := slices.ContainsFunc(world.waitingEvents, func(e *Event) bool { return e.waitsFor(atEffect, place.Round) })
 	isFrequent := isAwaited && e.InStoreInterval()
@@ -188,7 +189,8 @@ func (c *checker) followStoredEffects(items map[string]string) {
 	}
 }
 
-// checkEffects checks at the end of a history that each stored effect has happened once.
+// checkEffects checks at the end of a history that each stored effect has happened once. If a
+// loop with store intervals was undone or removed, an effect may also not have happened at all.
 func (c *checker) checkEffects() {
 	happened := map[string]int{}
 	for _, name := range letters(intervalLoopGroup + effectReceiver) {

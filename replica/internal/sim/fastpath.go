@@ -136,7 +136,7 @@ func (c *checker) followFastPath(x *record.AdvanceFastPath, result record.Result
 
 // fastPathMembersOn returns the number of a worker's namespaces that are on the fast path.
 func (c *checker) fastPathMembersOn(w *record.Worker) (count int) {
-	for _, run := range c.state.FastPaths(0) {
+	for _, run := range c.state.FastPaths(0) { // with the time 0, the state uses its own clock
 		for _, name := range run.Group {
 			ns := c.state.Namespace(name)
 			if !run.Ended && ns != nil && ns.Worker == w.ID && ns.Incarnation == w.Incarnation {

@@ -51,7 +51,8 @@ const (
 )
 
 // followElsewhere checks the accepted report of a worker that has not seen a folder. The task had
-// the given number of failures before it.
+// the given number of failures before it. The report begins the worker's pause for that folder,
+// unless an earlier pause surely still lasts.
 func (c *checker) followElsewhere(task *expectedTask, report *record.Complete, failures uint32) {
 	c.world.stats.Unseen++
 	if actual := c.state.Task(task.id); actual.Failures != failures {

@@ -97,7 +97,7 @@ func (p *Plan) workingCopyLimits() attempts.WorkingCopyLimits {
 // runInIntervalLoop completes the report of a task of the loop. Unless the plan is undisturbed, a
 // few calls fail, and a few make their worker run out of memory.
 func (w *worker) runInIntervalLoop(exec *execution, report *attempts.Report) {
-	if !exec.hasStep() {
+	if !exec.hasStep() { // the task has ended in the log entry that assigned it
 		report.Ending = api.Ending_STOPPED
 		return
 	}
@@ -127,7 +127,7 @@ func (w *worker) dropWorkingCopies(cutsLink bool) {
 		w.link.cut()
 	}
 	w.tracker.Limits.Own = 1 // one byte, so that no working copy fits
-	w.tracker.Evict(0)
+	w.tracker.Evict(0)       // to a cache of 0 bytes
 	w.tracker.Limits = w.world.plan.workingCopyLimits()
 }
 
@@ -161,6 +161,8 @@ func (e *execution) runCall(report *attempts.Report, amount int) {
 	if e.tag() == e.worker.world.plan.removingTag(place.Round, place.Position, size) {
 		e.sendInLoop(complete, place.Group[1], work{op: opInherit, n: total})
 		complete.Removes = true
+		// Here the removal cancels a message of the member to itself. A store interval cannot hold
+		// that, so the loop repeats the round.
 		if place.Round == selfCancelRound && e.InStoreInterval() {
 			e.worker.world.finishedRounds.mayRepeat = true
 		}

@@ -20,7 +20,7 @@ func (p *planner) addJobLimits() {
 		p.add(Event{At: at, Do: doLimitJob, ID: e.ID, N: 1 + rnd.Int64N(2)})
 		for range rnd.IntN(3) {
 			at += time.Duration(rnd.IntN(1000)) * time.Millisecond
-			p.add(Event{At: at, Do: doLimitJob, ID: e.ID, N: rnd.Int64N(3)})
+			p.add(Event{At: at, Do: doLimitJob, ID: e.ID, N: rnd.Int64N(3)}) // 0 removes the limit
 		}
 	}
 }

@@ -66,7 +66,7 @@ func (c *checker) checkJobStop(job *expectedJob, actual *record.Job) {
 	if !stops {
 		return
 	}
-	job.sealed = true
+	job.sealed = true // so that jobEnded accepts the end, even if no client has sealed the job
 	slices.Sort(job.failedInputs)
 	byPosition := map[uint64]*expectedTask{}
 	for _, id := range job.tasks {

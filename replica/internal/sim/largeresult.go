@@ -45,8 +45,9 @@ func (n *node) uploadChunks(report *record.Complete) {
 	if report.LargeResult == nil {
 		return
 	}
-	// With only planned ends, no store interval may be lost. But the next report of a working copy
-	// would overtake the delayed report, and that would cost the store interval.
+	// If the workers of a plan end only by draining, no store interval may be lost. Expired chunks
+	// delay a report, so the next report of its working copy would overtake it, and that would cost
+	// the store interval.
 	mayExpire := !n.world.plan.hasOnlyPlannedEnds()
 	if reportKey := report.Task + report.Worker; hashOf("lost "+reportKey)%4 == 0 && !n.world.chunksLost[reportKey] && mayExpire {
 		n.world.chunksLost[reportKey] = true

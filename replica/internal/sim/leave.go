@@ -146,7 +146,8 @@ func (w *world) shutDown(restartAfter time.Duration) {
 	n.afterStores(nil, w.now+storeTimeout, func() { w.afterFastPaths(n, w.now+handOverTime, stop) })
 }
 
-// isInPlannedEnd reports whether the end of all faults would cut a planned end short.
+// isInPlannedEnd reports whether the end of all faults (world.heal) would cut a planned end short:
+// a worker is paused, retiring or draining, or a node is down.
 func (w *world) isInPlannedEnd() bool {
 	isEnding := func(worker *worker) bool {
 		if !worker.up {

@@ -34,7 +34,9 @@ func (p *planner) addRaise() {
 // level of the last release, or the newest level if the plan needs that.
 func (w *world) raiseToFloor() {
 	commands := []record.Command{&record.RaiseLevel{Level: record.FloorLevel}}
-	if w.plan.effects || w.plan.pipelines { // the level of the last release allows neither
+	// The level of the last release allows neither pipelines, nor the timers and requests in store
+	// intervals for which plan.effects stands.
+	if w.plan.effects || w.plan.pipelines {
 		commands = append(commands, &record.RaiseLevel{Level: record.NewestLevel}, &record.AdoptWork{})
 	}
 	w.commitEntry(logEntry{term: 1, kind: raft.LogCommand, data: fsm.EncodeEntry(startTime, commands)})

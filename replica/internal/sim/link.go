@@ -43,7 +43,7 @@ func (l *link) unlinkWorker() { l.worker.whenRunning(func() { l.worker.unlink(l)
 // Push implements leases.Link.
 func (l *link) Push(i *api.Instruction) {
 	l.unsent = append(l.unsent, i)
-	if i.GetPiece() != nil {
+	if i.GetPiece() != nil { // a message of a loop's fast path
 		l.mayBreakSuperstep()
 	}
 }

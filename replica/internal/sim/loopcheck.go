@@ -130,9 +130,9 @@ func (c *checker) checkLoopOrder(task *expectedTask) {
 
 // checkNoStaleRecords checks at the end of a history that no record is left of earlier rounds.
 func (c *checker) checkNoStaleRecords() {
-	// Some tasks outlast the part that has sent them: timers, messages that an undo has kept, and
-	// messages that a removal has cancelled. Their IDs begin with the ID of that part, so their
-	// records must not count as its remains.
+	// Some tasks outlast the part that has sent them: the tasks of effects.go, such as timers,
+	// messages that an undo has kept, and messages that a removal has cancelled. Their IDs begin
+	// with the ID of that part, so their records must not count as its remains.
 	var kept []string
 	for id, task := range c.tasks { // the order does not matter
 		isEffect := task.work.op == opEffect

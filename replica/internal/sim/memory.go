@@ -208,6 +208,7 @@ func (c *checker) checkAdmission(submit *record.Submit, result record.Result, pe
 }
 
 // followDiscarded reports whether farm has discarded a successful attempt for lack of memory.
+// If so, it checks that farm was allowed to, and updates what the checker expects of the task.
 func (c *checker) followDiscarded(report *record.Complete, before priorState) bool {
 	actual, task := c.state.Task(report.Task), c.tasks[report.Task]
 	if report.Status != record.Success || before.memoryPercent < discardPercent || actual == nil || actual.State == record.Succeeded {
@@ -225,10 +226,10 @@ func (c *checker) followDiscarded(report *record.Complete, before priorState) bo
 			c.world.fail("owner", "task %s waits for memory, although it adds to no backlog", task.id)
 		}
 		task.discardedAttempt = actual.Attempt
-		task.backedOff = task.backedOff || task.hasImports() // a transaction leaves its lines to wait
+		task.backedOff = task.backedOff || task.hasImports() // a transaction leaves its queues to wait
 		c.world.stats.discarded++
 	}
-	if task.pool != nil {
+	if task.pool != nil { // the call has used a slot of its deployment
 		task.pool.measured[report.Worker] = true
 	}
 	return true

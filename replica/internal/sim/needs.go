@@ -268,7 +268,9 @@ func (c *checker) reviveTask(task *expectedTask) {
 		task.deadline = c.clock + task.within
 	}
 	for dependencyID := range task.after { // the order does not matter
-		task.after[dependencyID] = record.Failed // a request that the operator has removed
+		// A dependency that the model lacks is a request that the operator has removed, and counts
+		// as failed.
+		task.after[dependencyID] = record.Failed
 		if dependency := c.tasks[dependencyID]; dependency != nil {
 			task.after[dependencyID] = dependency.finalState
 		}

@@ -318,8 +318,8 @@ func (w *world) operatorCommands(e *Event) (commands []record.Command) {
 	return []record.Command{commands[uint64(e.N)%uint64(len(commands))]}
 }
 
-// removeParkedRequests gives up the requests whose replies wait for a repair. Otherwise the history
-// would never end.
+// removeParkedRequests removes the requests that have failed or were cancelled without an outcome
+// for their replies. These replies wait for a repair, so the history would never end otherwise.
 func (c *checker) removeParkedRequests() {
 	for _, task := range c.calls {
 		if task.isParkedRequest() {

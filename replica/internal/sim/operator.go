@@ -35,9 +35,9 @@ func (p *planner) addAdvice() {
 	}
 }
 
-// addOperator adds the operator to every third plan with tasks and jobs.
+// addOperator adds the operator to a third of the plans with tasks and jobs.
 func (p *planner) addOperator() {
-	separate := &planner{rnd: p.separateRand(97), plan: p.plan}
+	separate := &planner{rnd: p.separateRand(97), plan: p.plan} // 97 is an arbitrary stream
 	if separate.intN(3) == 0 {
 		separate.addAdvice()
 	}
@@ -78,8 +78,8 @@ func (w *world) readStatus() {
 	}
 }
 
-// problems returns what the status would show if nothing changed for a day. Histories are too short
-// for the problems that need time.
+// problems returns what the status would show if nothing changed for problem.MaxWait, which is a
+// day. Histories are too short for the problems that need time.
 func (o *operator) problems() []*api.Problem {
 	overview, err := o.index.OverviewOfProblems(context.Background(), nil, 0)
 	if err != nil {

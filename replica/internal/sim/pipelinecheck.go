@@ -311,7 +311,8 @@ func (c *checker) pipelinesEnded() bool { return c.isIdle() && c.stageToRetry() 
 
 func (c *checker) isIdle() bool { return len(c.state.OpenJobs()) == 0 && c.world.openCalls == 0 }
 
-// stageToRetry returns any job that has not succeeded, or nil.
+// stageToRetry returns any job that has not succeeded, or nil. It leaves out the jobs whose success
+// expired tasks can prevent.
 func (c *checker) stageToRetry() *expectedStage {
 	left := slices.DeleteFunc(c.keptStages(), func(stage *expectedStage) bool { return stage.succeeded || stage.mayLackTasks() })
 	if len(left) == 0 {

@@ -173,7 +173,8 @@ func (w *world) askOnce(cmd record.Command, then func(answered bool)) {
 }
 
 // openStage opens a job as soon as its earlier jobs have all their inputs. The user gives up after
-// some tries.
+// some tries. The caller counts the whole series of tries once in openCalls, and the last try takes
+// that count back.
 func (w *world) openStage(e *Event, tries int) {
 	const mostTries = 40
 	stage := w.checker.stage(e.ID)

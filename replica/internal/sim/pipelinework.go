@@ -24,6 +24,7 @@ func stageResult(code string, position uint64, products []string) string {
 // startInStage starts an attempt in a pipeline. It reads its products at once, as a real worker
 // does.
 func (w *worker) startInStage(exec *execution) {
+	// This placeholder remains the report of a fold, or of an attempt that cannot count.
 	exec.stageReport = &api.Complete{Task: exec.Task, Attempt: exec.Number, Epoch: exec.Assign.Epoch, Ending: api.Ending_SUCCESS, Outcome: successOutcome("void"), Done: 1}
 	actual := w.world.checker.state.Task(exec.Task)
 	// The attempt may count even if it is lost at present, because it can continue.

@@ -12,7 +12,8 @@ import (
 )
 
 // This file has plans and their events. Draw generates a plan from a seed, Plan.String writes it as
-// a transcript, and Parse reads a transcript.
+// a transcript, and Parse reads a transcript. The interval loop is the one simulated loop that has
+// store intervals.
 
 // Plan determines a history completely. The events are a list, so that Shrink can shorten it.
 // Everything else, such as the delay of a message, depends on Seed and on the node or worker

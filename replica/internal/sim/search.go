@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// Search configures a search for a history that breaks a promise.
+// Search configures a search for a history that breaks a promise. If several of Objects, Steps and
+// Pipelines are set, the last one in this order applies.
 type Search struct {
 	Seed     uint64        // seed of the first history; each further history uses the next number
 	For      time.Duration // duration of the search

@@ -44,7 +44,8 @@ func (w work) isTransfer() bool {
 // ---- generated events ----
 
 // addSharing adds bursts of such transactions to most plans. It must be the last user of the plan's
-// main random generator, so that the rest of the plan stays the same.
+// main random generator, so that the rest of the plan stays the same. The features that Draw adds
+// later use generators of their own (separateRand).
 func (p *planner) addSharing() {
 	if p.intN(4) == 0 {
 		return

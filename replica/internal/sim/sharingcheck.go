@@ -62,7 +62,8 @@ func (t *expectedTask) home() string {
 	return t.namespace
 }
 
-// usedNamespaces returns all namespaces that the work of a task reads or writes.
+// usedNamespaces returns all namespaces that the work of a task reads or writes. Each name is one
+// letter, so a string such as work.reads is a list of names.
 func (t *expectedTask) usedNamespaces() []string {
 	return letters(t.namespace + t.work.reads + t.work.writes)
 }
@@ -185,6 +186,7 @@ func (c *checker) followTransferReport(task *expectedTask, report *record.Comple
 	case actual.State == record.Succeeded:
 		c.addSubtasks(task)
 		return
+	// An opOverdraw is meant to fail here, because it submits an invalid task.
 	case actual.Failures != before.failures && task.work.op != opOverdraw && len(task.usedNamespaces()) > 0:
 		c.world.fail("blame", "a valid report of task %s counts as a failure: %q", task.id, actual.Causes)
 	case actual.State.Final():

@@ -34,7 +34,8 @@ type shrinker struct {
 
 func (s *shrinker) isOutOfTime() bool { return time.Now().After(s.deadline) }
 
-// size measures the best plan. Shrink goes on while the size changes.
+// size measures the best plan by its events, nodes, workers (one element of Slots each) and random
+// delays, which a Calm plan lacks. Shrink goes on while the size changes.
 func (s *shrinker) size() int {
 	n := len(s.best.Events)*10 + s.best.Nodes + len(s.best.Slots)
 	if !s.best.Calm {

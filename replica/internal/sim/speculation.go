@@ -175,6 +175,8 @@ func (c *checker) followRace(task *expectedTask, report *record.Complete, before
 			c.world.stats.Overtaken++
 		}
 		return false
+	// A failure decides the task only after an older attempt has failed too. A snooze decides it
+	// only if it comes from the older of the two attempts.
 	case failed && task.hasFailed, report.Status == record.Snoozed && report.Attempt == task.current.number:
 		return false
 	case actual.State != record.Running || actual.Failures != before.failures || actual.Attempt == report.Attempt:

@@ -59,8 +59,10 @@ func (s *expectedStep) unfinished() []*expectedTask {
 // failures returns the failed and cancelled tasks that a resumption must run again.
 func (s *expectedStep) failures() []*expectedTask {
 	return slices.DeleteFunc(slices.Clone(s.tasks), func(task *expectedTask) bool {
-		// The removal of its member has cancelled it, and no user.
+		// In a loop with store intervals, a cancelled task that no user has given up was cancelled
+		// by the removal of its member.
 		isDismissed := s.hasStoreIntervals() && task.finalState == record.Cancelled && !task.givenUp
+		// A stopping loop drops the tasks of a round that has not begun.
 		return !task.endedBadly() || isDismissed || task.isDropped
 	})
 }
@@ -313,6 +315,8 @@ func (c *checker) forgetIfRemoved(task *expectedTask) bool {
 	if task.isLive() || c.records[finishedTaskPrefix+task.id] != nil {
 		return false
 	}
+	// A loop may forget its successful and its dropped tasks, and with store intervals any task.
+	// Other tasks may go only if they have not succeeded and their step was given up.
 	switch step := task.step; {
 	case step.loop != nil && task.finalState == record.Succeeded, step.hasStoreIntervals(), task.isDropped:
 		c.removedLoopTasks = append(c.removedLoopTasks, task.id)

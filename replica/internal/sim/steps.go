@@ -14,7 +14,7 @@ import (
 
 // This file has the plans with steps and loops, and their clients. Users open, stop, resume, undo
 // and remove them at random times, and meddle with their single tasks. Every second plan also has
-// the interval loop.
+// the interval loop, which stores its variables only now and then (see intervals.go).
 
 // Verbs of events in plans with steps.
 const (
@@ -198,7 +198,8 @@ func (w *world) openCommand(id string, group []string, rounds int, resume bool) 
 	return c
 }
 
-// meddle cancels an unfinished task of a step, or retries or removes a failed one.
+// meddle cancels an unfinished task of a step, or retries a failed one. It removes a failed task
+// only from a loop.
 func (w *world) meddle(step *expectedStep, e *Event) {
 	list := step.failures()
 	if e.Op == opCancel { // it spares the tasks of effects, because checkEffects expects them to run

@@ -51,8 +51,8 @@ func (c *checker) checkEntryBytes(size, commands, workBudget int) {
 	)
 	c.state.Settle()
 	// The bound allows several copies of the entry, a task for each command, and for each
-	// background operation its work budget and one excess. modelBytes is the largest value of a
-	// namespace.
+	// background operation its work budget and one task more. The operations that change namespaces
+	// can each also exceed their budget by modelBytes, the largest value of a namespace.
 	bound := copies*size + commands*taskBytes + backgroundOps*(workBudget+taskBytes) + backgroundOpsOfNamespaces*modelBytes
 	if c.entryBytes > bound {
 		c.world.fail("portion", "an entry of %d bytes changes %d bytes of the state, want at most %d", size, c.entryBytes, bound)

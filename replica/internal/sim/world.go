@@ -23,6 +23,8 @@ import (
 // This file has the world, which runs one history. world.run starts the nodes and workers, injects
 // the events of the plan, ends all faults, waits until all work is done, and checks the final
 // state. The world also owns the simulated time and the one log that stands for Raft.
+//
+// The interval loop is the simulated loop that has store intervals; see intervals.go.
 
 // ViolationError describes how a history broke a promise.
 type ViolationError struct {

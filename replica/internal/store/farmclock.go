@@ -44,7 +44,7 @@ func (c *Clock) FollowLeader(now int64) {
 	c.clock.Told(now, clock.Elapsed())
 }
 
-// Skip sets the log time forward. Only a node in memory may call it.
+// Skip sets the log time forward. Only package memnode, the node for tests, may call it.
 func (c *Clock) Skip(d time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -7,10 +7,11 @@ import (
 	"farm/scheduler/record"
 )
 
-// The commands beyond a window must not wait in the stream of their worker, because a broken stream
-// loses its unread messages. If a worker that sends emails crashed, thousands of reported emails
-// would be sent a second time. So the leader keeps reading, and the commands wait in the queue of
-// their sender.
+// The window of a Sender is the number of its commands that may be in the log without a result.
+// Further commands must not wait in the stream of their worker, because a broken stream loses its
+// unread messages. If a worker that sends emails crashed, thousands of reported emails would be
+// sent a second time. So the leader keeps reading, and the commands wait in the queue of their
+// sender.
 
 // maxQueuedBytes limits the queues of all senders. No queued command is too large for the log.
 const maxQueuedBytes = min(8<<20, MaxEntry)

@@ -162,7 +162,7 @@ func (v *Values) planWrite(write *api.NamespaceDelta, sets []*api.SetKey, totalB
 	after := before.Clone()
 	for _, set := range sets {
 		given := GivenBy(set, set.Json, warn)
-		if len(after) == 0 && !isDeployed { // only an empty namespace takes the default engine
+		if len(after) == 0 && !isDeployed { // only an empty, undeployed namespace takes the default engine
 			given.Engine = set.DefaultEngine
 		}
 		delta, err := given.Set(after, set.Key)

@@ -184,7 +184,7 @@ func (v *Values) MoveToChunks(ctx context.Context, ns string, delta *record.Delt
 		manifest, chunks := transfer.Split(delta.Put[i].Value)
 		hashes, _ := v.toUpload(ctx, manifest.Chunks)
 		needed := slices.DeleteFunc(chunks, func(p chunk.Chunk) bool { return !slices.Contains(hashes, p.Hash) })
-		if err := v.CommitChunks(ctx, "", needed); err != nil {
+		if err := v.CommitChunks(ctx, "" /* owner */, needed); err != nil {
 			return err
 		}
 		delta.Put[i].Value, delta.Put[i].Manifest = nil, &manifest

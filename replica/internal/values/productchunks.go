@@ -13,9 +13,9 @@ import (
 // jobs of a pipeline (their products). A task with --from-all can get 100,000 of them, and its
 // worker asks for each one. So a node collects their chunks once for each stage.
 
-// searchProducts searches the products that tasks get for their own inputs. For each job that uses
-// --from-all, it returns the ID of one task, so that the caller can search those products
-// separately.
+// searchProducts looks for the wanted chunks in the products that tasks get for their own inputs.
+// For each job that uses --from-all, it returns the ID of one task, so that the caller can search
+// those products separately.
 func (f *chunkFinder) searchProducts(s *scheduler.State, tasks []*record.Task) (fromAllTasks []string) {
 	listed := map[string]bool{} // jobs that have a task in fromAllTasks
 	for _, t := range tasks {

@@ -22,7 +22,7 @@ import (
 // the place of a task's ID.
 type Dependencies struct {
 	waiting    map[string][]*record.Task // waiting tasks by the ID for which they wait, in the order of submission
-	dependents map[string]int            // number of live tasks by the ID on which they depend, finished ones included
+	dependents map[string]int            // number of live tasks by the ID on which they depend, even if that task has ended
 	ended      []*record.Task            // finished tasks whose dependents do not know it yet
 }
 
@@ -166,8 +166,8 @@ func (d *Dependencies) Await(task *record.Task, event string) {
 	d.Add(task, 1)
 }
 
-// QueueJobEvent queues the event of a job, if tasks wait for it. These tasks will then examine their
-// earlier jobs again. order is the Order of the newest task.
+// QueueJobEvent queues the event of a job, if tasks wait for it. These tasks will then examine
+// their earlier jobs again. order is the Order of the newest task.
 func (d *Dependencies) QueueJobEvent(job *record.Job, order uint64, events *EventQueue) {
 	if name := jobEndPrefix + job.ID; len(d.waiting[name]) > 0 {
 		events.Push(PendingEvent{Name: name, UpTo: order, State: record.HasSucceeded})

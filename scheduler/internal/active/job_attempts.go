@@ -100,7 +100,7 @@ func (js *Jobs) TallyReport(task *record.Task, report *record.Complete, level ui
 		if runsAgain := !task.FailsForGoodOn(report.Status); runsAgain {
 			return // the results of this attempt are dropped
 		}
-	default:
+	default: // neither a result nor a failure, as for an attempt that was stopped or has snoozed
 		return
 	}
 	if inputsDone > 0 {

@@ -110,8 +110,9 @@ func MaxKeys(level uint64) int {
 // MaxNeedsSets is the number of different sets of needs that live tasks can have.
 const MaxNeedsSets = 1_000
 
-// LengthAllowed refuses a task with these options if its queue is full. Below the level
-// QueueLimits, MaxLive is the limit of all queues together.
+// LengthAllowed refuses a task with these options if its queue is full. It needs no feature level:
+// below the level QueueLimits, State.checkTaskLimits has already limited all queues together to
+// MaxLive.
 func (q Queues) LengthAllowed(options *record.TaskOptions) record.Result {
 	if n := q.placement.Queue(options.QueueName()).Tasks(); n >= record.MaxLive {
 		return record.NoRoom("%d tasks of queue %s are waiting or running, which is the limit of a queue", n, options.QueueName())

@@ -339,8 +339,8 @@ func (s FileSpace) Room() uint64 {
 }
 
 // ForDefault returns the space for all default files, as the leader states it in
-// Complete.DefaultSpace. usable is the free space on the disks. The result is never 0, because that
-// would mean files which somebody has asked to keep.
+// Complete.DefaultSpace. usable is the free space on the disks. The result is never 0, because a
+// DefaultSpace of 0 marks the files of a report as ones that somebody has asked to keep.
 func (s FileSpace) ForDefault(usable uint64) uint64 {
 	// Uploads count as free space, because they can be the very files that ask for space.
 	space := s.files.defaultBytes + s.files.chunks.leasedBytes + min(usable, record.MaxFileBytes)

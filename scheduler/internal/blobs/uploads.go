@@ -246,7 +246,8 @@ func (c *ChunkStore) Lease(h chunk.Hash) *Lease { return c.leases[h] }
 // Uploads returns the number and the bytes of the chunks without references.
 func (c *ChunkStore) Uploads() (chunks int, bytes uint64) { return len(c.leases), c.leasedBytes }
 
-// renew starts the lease of a chunk again. The code is Duplicate if the chunk has no lease.
+// renew starts the lease of a chunk again. The code is Duplicate if the chunk has no lease, because
+// it has references or does not exist.
 func (c *ChunkStore) renew(h chunk.Hash, now int64) record.Result {
 	l := c.leases[h]
 	if l == nil {

@@ -161,7 +161,8 @@ func (s *Store) Import(namespace string, imported *Copy, mayUse func(namespace s
 		l.copiedBelow = l.next
 		l.hasSkippedCopy = false
 	}
-	// Lacks must not name another home, whose receivers a refusal would show to the client.
+	// The author in Lacks gets the new namespace as its home. With another home, a refusal would
+	// show the client the namespaces in which the commands of that home have left effects.
 	if key, _ := SplitAuthor(l.Lacks); key != "" {
 		l.Lacks = Author(key, namespace)
 	}

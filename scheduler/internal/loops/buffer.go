@@ -215,7 +215,8 @@ func (s *Store) MissesPart(step *Step, task *record.Task, tasks active.Tasks) bo
 	return part == nil || part.State == record.Failed || part.State == record.Cancelled
 }
 
-// LeaveGate takes a buffered message from its gate.
+// LeaveGate takes a buffered message from its gate. The message of a loop stays in loopRoutes until
+// it enters a namespace queue.
 func (d *DeferredTasks) LeaveGate(task *record.Task) {
 	step := d.steps.StepOf(task)
 	gate := step.gateOf(task)

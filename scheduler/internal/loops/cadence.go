@@ -118,7 +118,8 @@ func mayRepeat(part *record.Submit) bool {
 // AllowDefault lets a loop have store intervals although no command states their length.
 func (si *storeIntervals) AllowDefault() { si.cadence.allowsDefault = true }
 
-// StatedStoreEvery returns the OpenStep.StoreEvery that keeps the interval of a loop.
+// StatedStoreEvery returns the OpenStep.StoreEvery with which a command continues a loop without
+// changing its store interval: the present length, or 0 if the loop uses the default.
 func (si *storeIntervals) StatedStoreEvery() int64 {
 	if si.cadence.isDefault {
 		return 0
@@ -162,6 +163,7 @@ func (s *Step) objectionTo(worker *record.Worker) StoreCause {
 	switch {
 	case !s.StoreInterval.cadence.isDefault:
 		return NoCause
+	// An earlier release does not report whether a task could do what a store interval cannot keep.
 	case !worker.KnowsFallbacks():
 		return byEarlyWorker
 	case lacksSandbox && s.Task.Options.WorkKind().Name != kinds.Cell: // cells are isolated on each worker

@@ -56,8 +56,8 @@ func (s *Store) Close(step *Step, now int64) {
 }
 
 // stoppedLoopRetention is so long that only maxClosedStepBytes displaces a stopped loop. farm has
-// told the user that the same command continues the loop, and that command would start again with
-// round 1.
+// told the user that the same command continues the loop. If farm had forgotten the loop, that
+// command would start again with round 1.
 const stoppedLoopRetention = 50 * 365 * 24 * 3600 * record.Second
 
 // retention returns the time for which the farm remembers a closed step.

@@ -318,15 +318,16 @@ func (h *WorkingCopyHomes) outgrowsStoreInterval(step *Step, task *record.Task, 
 	case step.ReportsFastPath(task) && step.DependsOnCall(report.Submits):
 		// The calls of a fast-path run are no tasks, so no subtask can depend on them.
 		return true
-	case !report.Removes:
+	case !report.Removes: // further subtasks would join effects that are already too large
 		return step.StoreInterval.effects.bytes > maxBufferedBytes && len(report.Submits) > 0
 	}
 	// The task removes its namespace. That must cancel the messages of the namespace to itself, and
 	// a buffered removal would come too late. Such a message can still wait at the gate, or in the
-	// namespace queue behind the task.
+	// namespace queue behind the task. The gate is where the loop buffers its messages.
 	next := step.FirstBuffered(loopGate)
 	isSuperstepReleased := next == nil || next.Link().Superstep > step.Superstep
 	mayHaveOwnMessage := report.Undraftable || !isSuperstepReleased || slices.ContainsFunc(ns.Tasks[1:], (*record.Task).IsOwnMessage)
+	// A worker of an older release never sets Undraftable, so its report proves nothing.
 	return mayHaveOwnMessage || !h.workers.Get(task.Worker).KnowsFallbacks()
 }
 

@@ -28,6 +28,9 @@ import (
 // its own Order. A part inherits the place of the first message that waits for it. So it is ahead
 // of all deferred tasks of that message, and no cycle can form.
 //
+// A buffered message waits at a gate of its step. A plain step, which is no loop, has a gate for
+// each member, and a loop has one for all its messages.
+//
 // Other work in the group of a running loop is deferred too, until the GroupGate lets it in.
 //
 // A loop can buffer a message for hours, and after a failure until its repair, which may need the
@@ -244,6 +247,8 @@ func (d *DeferredTasks) HasWaiting(namespace string) bool {
 // aside.
 func (d *DeferredTasks) ReceiversAside() map[string]bool {
 	names := map[string]bool{}
+	// The random order of the map cannot change the result. The mark on the next line tells that
+	// to TestPurity.
 	for route, list := range d.loopRoutes { // only maxima
 		names[route.To] = names[route.To] || slices.ContainsFunc(list, d.waitsAside)
 	}

@@ -168,9 +168,9 @@ func (h *WorkingCopyHomes) UnstoredOn(worker *record.Worker, level uint64) (coun
 	return count
 }
 
-// OnTasksReturned gives up the store intervals whose tasks a draining worker returns. The time of that
-// worker is over, so it would only return the tasks again. A worker that lacks a namespace reports
-// its own cause instead.
+// OnTasksReturned gives up the store intervals whose tasks a draining worker returns. The time of
+// that worker is over, so it would only return the tasks again. A worker that lacks a namespace
+// reports its own cause instead.
 func (h *WorkingCopyHomes) OnTasksReturned(cmd *record.Return, at record.Moment) {
 	worker := h.workers.Draining(cmd.Worker, cmd.Incarnation)
 	if at.Level < since.PlannedEnds || worker == nil || cmd.LacksNamespace {
@@ -184,7 +184,8 @@ func (h *WorkingCopyHomes) OnTasksReturned(cmd *record.Return, at record.Moment)
 }
 
 // OnWorkerLost gives up the store intervals with a working copy on a worker that has announced its
-// end, and is gone.
+// end, and is gone. A drain that an operator has ordered (Order.Drained) announces no end, so
+// OnWorkerLost ignores such a worker.
 func (h *WorkingCopyHomes) OnWorkerLost(cmd *record.WorkerLost, at record.Moment) {
 	worker := h.workers.Draining(cmd.Worker, cmd.Incarnation)
 	if at.Level < since.PlannedEnds || worker == nil || worker.Order.Drained {

@@ -155,7 +155,8 @@ func (s *Store) Decode(b []byte) (step *Step, err error) {
 		}
 	}
 
-	// The second record has the group, the task and the loan.
+	// The second record has the group, the task, and the fields that a plain step lends to its
+	// messages (its loan).
 	definition := wire.NewReader(s.records.Get(StepGroupPrefix + step.ID))
 	version := definition.Byte()
 	step.Group = record.ReadStrings(definition)

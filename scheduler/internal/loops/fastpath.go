@@ -71,8 +71,8 @@ func (s *Step) OpensFastPath(task *record.Task) bool {
 }
 
 // BeginFastPath is called when all opening tasks have succeeded, and reports whether the leader
-// takes over. If a worker that has joined meanwhile hinders that, the round begins again in the
-// log.
+// takes over. If a home worker cannot use the fast path, for example a worker that has joined
+// meanwhile, the store interval is abandoned, and the round begins again in the log.
 func (h *WorkingCopyHomes) BeginFastPath(step *Step, tokens *access.TokenList, now int64) bool {
 	homeWorkers, _ := h.homeWorkersOf(step) // the leader notices a lost worker through JudgeFastPath
 	hinders := func(w *record.Worker) bool { return HindersFastPath(tokens, w, step) }
@@ -244,6 +244,8 @@ func (s *Step) CountFastPathSupersteps(message, parent *record.Task) {
 
 // lossAroundFastPath returns the cause for which the report of a task that opens or reports a
 // fast-path run loses the store interval, or "".
+//
+// An opening task must run no code, so subtasks or files in its report lose the interval.
 //
 // A report with the messages of many calls can exceed a limit that each call has kept. That is no
 // failure of the loop. The log therefore repeats these rounds itself, and judges each call. The

@@ -42,7 +42,8 @@ func (hs *Histories) reopen(step *Step) {
 	}
 }
 
-// remove lets the loop history of an open step expire at once.
+// remove lets the loop history of an open step expire at once: its expiry is the time of the
+// step's last event, which has passed.
 func (hs *Histories) remove(step *Step) {
 	if history := hs.OfStep(step); history != nil {
 		hs.records.Delete(historyHeadKey(history.Serial))
@@ -64,6 +65,7 @@ func (hs *Histories) NextExpiry(now int64) int64 {
 
 // Sweep removes a portion of the records of expired loop histories.
 func (hs *Histories) Sweep(now int64) {
+	// Each history costs one unit of the budget, besides one for each swept record.
 	for budget := SweptRecords; budget > 0 && len(hs.expiring) > 0 && hs.NextExpiry(now) <= now; budget-- {
 		expiry := hs.expiring[0]
 		// The head goes first, so that nobody sees a part of the history. It stays if it belongs to

@@ -139,6 +139,7 @@ func (s *Store) ReceiveFiles(cmd *record.ReceiveFiles, level uint64) record.Resu
 
 // OldestReceived returns the oldest bundle if a client has received it, and otherwise nil.
 func (h *History) OldestReceived() *record.LoopHistoryBundle {
+	// The bundles below gaveWay are evicted, and a client has received those below received.
 	if h.storedBundles == 0 || h.gaveWay >= h.received {
 		return nil
 	}

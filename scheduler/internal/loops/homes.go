@@ -164,9 +164,9 @@ func (h *WorkingCopyHomes) queueRestricts(options *record.TaskOptions) bool {
 	return h.placement.Queue(options.QueueName()).Restricts(options.Key)
 }
 
-// PassesFullDisks reports whether the tasks with working copies start although the disks are full.
-// Full disks cannot wait for a store, so the rest of the round and the store count as running
-// attempts.
+// PassesFullDisks reports whether the disks are full, and the tasks with working copies start
+// nevertheless. Full disks let running attempts finish, and the same holds for the rest of a round
+// and its store, without which the loop could lose its store interval.
 func (h *WorkingCopyHomes) PassesFullDisks(level uint64) bool {
 	return level >= since.RequestedStores && *h.diskFullReason != ""
 }

@@ -201,7 +201,8 @@ func blocksOf(quotas []int) (homes layout) {
 
 // beginsWorkingCopyOnHomeWorker reports whether the first task of a member in a store interval
 // waits for its home worker. A worker returns a task that waits for too long, and after MaxStays
-// returns any worker can take it.
+// returns any worker can take it. A task that must run alone, because it may have killed workers,
+// does not wait either.
 func (s *Step) beginsWorkingCopyOnHomeWorker(task *record.Task, prefer *placement.Preference) bool {
 	home := prefer.HomeWorker
 	if home == nil || prefer.Alone || task.Attempt >= namespaces.MaxStays {

@@ -45,7 +45,7 @@ func (s *Store) recordLoan(step *Step, part *record.Submit, level uint64) {
 	switch fields := encodeLoan(part.Body); {
 	case bytes.Equal(fields, step.Loan.fields):
 		return
-	case step.expectedParts == len(step.Group): // the step has no other part
+	case step.expectedParts == len(step.Group): // all parts are still expected, so this is the first
 		step.Loan.fields = fields
 	default:
 		step.Loan.varies = true
@@ -125,7 +125,8 @@ func appendTrue(b []byte, field uint64) []byte {
 }
 
 // LendOptions gives a message of a loop the timeout, the retries and the resources of the parts,
-// unless it has its own.
+// unless it has its own. It also adds the feature level of WithLevel to the needs. A task with a
+// private namespace gets nothing.
 func (s *Step) LendOptions(task *record.Task, level uint64) {
 	if task.Namespace == "" {
 		return

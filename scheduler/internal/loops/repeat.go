@@ -19,6 +19,8 @@ import (
 // HasLeftNothing reports whether all parts of a plain step have expired or were removed. Its ID is
 // then free, like the ID of a task.
 func (s *Step) HasLeftNothing(tasks active.Tasks) bool {
+	// A loop or an undone step keeps its ID. So does a step that still has live tasks, or that
+	// holds a reference to its program and files.
 	if s.IsLoop() || s.IsUndoneForGood() || s.Live > 0 || s.Holds {
 		return false
 	}
@@ -71,7 +73,8 @@ func (s *Step) MovePart(to int) {
 // of another step may have the ID of a missing part.
 func (s *Step) GroupAllowed(names []string, tasks active.Tasks) record.Result {
 	isShorter := len(names) < len(s.Group)
-	// A position can get another namespace only if the step has left nothing there.
+	// A position can get another namespace only if the step has left nothing there, and the new
+	// group is not shorter than the old one.
 	for i, name := range names[:min(len(names), len(s.Group))] {
 		if name != s.Group[i] && (isShorter || !s.isVacant(i, tasks)) {
 			return record.Refuse(record.Conflict, "step %s exists, but its task %s belongs to %s: name the namespaces as the step did, "+
@@ -174,7 +177,8 @@ func (s *Step) RoundsAt(position int) ledger.Rounds {
 	return ledger.Rounds{Done: s.Done, Place: uint64(position), Members: uint64(len(s.Group)), Agreed: s.Agreed, IsTorn: isTorn}
 }
 
-// Owns reports whether a receipt belongs to the loop, or at least shows the same complete rounds.
+// Owns reports whether a receipt belongs to the loop, or at least shows the same complete rounds. A
+// receipt of the loop has the loop's Serial as its Order.
 func (s *Step) Owns(receipt *ledger.Receipt) bool {
 	showsSameRounds := receipt.Rounds.Done == s.Done && s.Round == s.Done && !receipt.Rounds.IsTorn
 	return receipt.Order == s.Serial || showsSameRounds

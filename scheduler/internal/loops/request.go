@@ -86,8 +86,8 @@ func (h *WorkingCopyHomes) threatenedBy(command record.Command, tokens *access.T
 	return nil
 }
 
-// usesQueue reports whether the parts of a loop, or their messages without options, belong to a
-// queue.
+// usesQueue reports whether a loop may have tasks in a queue. Its parts are in the queue of its
+// task, and its messages without options are in the default queue.
 func (s *Step) usesQueue(name string) bool {
 	return name == record.DefaultQueue || name == s.Task.Options.QueueName()
 }
@@ -118,14 +118,16 @@ func (s *Store) StoreLoops(cmd *record.StoreLoops, at record.Moment) record.Resu
 	return record.Result{Code: record.OK}
 }
 
-// requestStore lets a loop store after its present round: EarlyStoreCause returns byRequest from now on,
-// for record.StoreHold.
+// requestStore lets a loop store after its present round: EarlyStoreCause returns byRequest from
+// now on, for record.StoreHold.
 func (s *Store) requestStore(step *Step, now int64) {
 	step.earlyStore.ordinaryUntil = now + record.StoreHold
 	s.Touch(step)
 }
 
-// EarlyStoreCause returns the reason why a loop's next round or its store could be held up, or NoCause.
+// EarlyStoreCause returns the reason why a loop must store now, or NoCause. A loop must store if a
+// store was requested, or if its next round or a later store could be held up. The cause byRequest
+// also stands for an invalid token, full disks and a paused queue.
 func (h *WorkingCopyHomes) EarlyStoreCause(step *Step, control *access.Control, at record.Moment) StoreCause {
 	if at.Level < since.RequestedStores {
 		return NoCause

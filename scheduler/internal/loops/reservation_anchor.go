@@ -21,6 +21,9 @@ import (
 // waits.
 //
 // Two loops never share an anchor. If loops outnumber their slots, they run ordinary rounds.
+//
+// A review decides the slot reservation of one loop: how many slots the loop keeps on each of its
+// sites, the workers that suit it. reservation_review.go explains reviews and the share of a loop.
 
 // HoldsAnchors reports whether a loop has working copies, or begins some, that only a store can
 // save.

@@ -176,7 +176,8 @@ func (s *Store) TakeCounts() (counts record.LoopCounts) {
 func (h *WorkingCopyHomes) EndOrdinaryRound(step *Step, at record.Moment) {
 	h.measureRound(step, at)
 	step.StoreInterval.shortage.countRound()
-	// An ordinary round stores each member too, so its time counts for both estimates.
+	// An ordinary round stores each member too, so its time counts for the estimated durations of
+	// both a round and a store.
 	pace := &step.StoreInterval.Pace
 	pace.stopClock(at.Now, &pace.Round, &pace.store)
 	h.steps.markRoundsDone(step, step.Round, at)
@@ -189,7 +190,9 @@ func (h *WorkingCopyHomes) EndOrdinaryRound(step *Step, at record.Moment) {
 // that round wants a store, or NoCause.
 func (h *WorkingCopyHomes) EndUncommittedRound(step *Step, at record.Moment) StoreCause {
 	interval := &step.StoreInterval
-	step.Superstep = max(step.Superstep, interval.FastPath.lastSuperstep) // the next layout asks whether the round has sent messages
+	// Include the supersteps of the fast path: the next assignment of members to workers
+	// (layout.go) reads from Superstep whether the round has sent messages.
+	step.Superstep = max(step.Superstep, interval.FastPath.lastSuperstep)
 	interval.FastPath = fastPathRun{}
 	h.measureRound(step, at)
 	h.wantStoreIfSlow(step, interval.Pace.elapsed(at.Now), at.Level)

@@ -298,7 +298,8 @@ func (s *Store) steeringLoopOf(task *record.Task) (loop *Step) {
 
 // mayPass reports whether a task can enter its namespace queue ahead of an earlier deferred task.
 // The deferred tasks at the gate of a loop wait for its round or its pause, so the tasks of that
-// round or pause pass them. Only the messages of one sender always keep their order.
+// round or pause pass them. Only the messages of one sender keep their order, unless the earlier
+// message has a delay or a start time.
 func (s *Store) mayPass(task, earlier *record.Task) bool {
 	loop := s.roundBlocking(earlier)
 	if loop == nil || (loop != s.StepOf(task) && loop != s.steeringLoopOf(task)) {
@@ -335,7 +336,7 @@ func (g *GroupGate) BeforeChange(ns *record.Namespace, task *record.Task, delta 
 		loop.steering.hasOtherChanges = loop.steering.hasOtherChanges || loop.steering.phase == standingStill
 		g.steps.recordChange(loop, ns.Name, task, delta, at.Level)
 	}
-	g.steps.Changed(loop, loop.Active)
+	g.steps.Changed(loop, loop.Active) // makes the loop pending, but keeps the time of its last event
 }
 
 // BeforeRemoval is BeforeChange for a task that is about to remove a namespace.

@@ -48,6 +48,7 @@ func (s *Store) recordChange(loop *Step, member string, task *record.Task, delta
 			s.flushChanges(loop, level)
 		}
 		when := fmt.Sprint("before round ", loop.Done+1)
+		// A round is under way if it has begun, is not committed, and has got a part.
 		if loop.Round > loop.Done && loop.Created > 0 {
 			when = fmt.Sprint("during round ", loop.Round)
 		}

@@ -147,10 +147,13 @@ func (c *RoundCutter) endCut(step *Step) {
 // isCutOver reports whether the round of a cut has ended or failed, or whether its user has
 // continued the loop.
 func (c *RoundCutter) isCutOver(step *Step) bool {
+	// A stopping loop begins further rounds only to catch up. Otherwise another number only means
+	// that a fast-path run was ahead, and the cut still applies.
 	isLaterRound := step.isCatchingUp() && step.Round != step.cut.round
 	if !step.Stopping || !step.isInRound() || isLaterRound {
 		return true
 	}
+	// A failed round is over when it gets no further parts, and has only buffered messages left.
 	mayCreateParts := step.LacksParts() && !step.Refused
 	mayRun := func(task *record.Task) bool { return !task.IsBuffered() }
 	return step.NeedsRepair() && !mayCreateParts && !slices.ContainsFunc(c.tasksOf(step), mayRun)

@@ -122,7 +122,8 @@ func EntryToUndo(log *record.UndoLog, step *Step) int {
 	if newestSerial == step.Serial {
 		return len(log.Steps) - 1
 	}
-	// Later repairs are undone with the loop, but only if the loop has continued since.
+	// Later repairs are undone with the loop, but only if the loop has continued since: a command
+	// has continued it after the newest repair, or it no longer waits for a repair.
 	hasContinued := newestSerial < step.lastOpenOrder() || !step.NeedsRepair()
 	if i := log.BeforeRepairs(); i >= 0 && log.Steps[i].Serial == step.Serial && hasContinued {
 		return i
@@ -186,7 +187,7 @@ func FinishUndo(nsStore *namespaces.Store, ns *record.Namespace, task *record.Ta
 	nsStore.CutUndoLog(log, EntryToUndo(log, step), len(log.Steps))
 	nsStore.PutUndoLog(ns, log)
 	steps.Reopen(step, at.Now)
-	step.Sealed = false
+	step.Sealed = false // the client may submit parts again
 	step.Members[step.Positions[ns.Name]] &^= MemberChanged
 }
 

@@ -171,8 +171,8 @@ func (s *Store) countLarge(ns *record.Namespace) {
 	}
 }
 
-// UpdateLargeThreshold sets the size from which namespaces are large at a feature level, and counts them
-// again if that size changes.
+// UpdateLargeThreshold sets the size from which namespaces are large at a feature level, and
+// counts them again if that size changes.
 func (s *Store) UpdateLargeThreshold(level uint64) {
 	if level < since.SmallerStays || s.largeBytes == resources.StayingBytes {
 		return

@@ -59,7 +59,8 @@ func (s *Store) GetOrEmpty(name string) *record.Namespace {
 	return &record.Namespace{Name: name}
 }
 
-// Lacks reports whether a namespace has neither items nor waiting tasks.
+// Lacks reports whether the store has no namespace of that name, not even one that only has waiting
+// tasks.
 func (s *Store) Lacks(name string) bool { return s.byName[name] == nil }
 
 // Count returns the number of namespaces, including those that only have waiting tasks.
@@ -151,6 +152,7 @@ func (s *Store) loadNamespace(b []byte) error {
 
 // Loaded completes Load, once the live tasks are in their namespace queues.
 func (s *Store) Loaded(level uint64) {
+	// The mark below tells TestPurity that the order of the map cannot affect the result.
 	for _, ns := range s.byName { // only maxima
 		s.CountQueue(ns)
 	}

@@ -156,7 +156,8 @@ func (a *avoidance) hasSameActiveRules(needs []string, workers, changed []*Worke
 	return true
 }
 
-// WouldAvoid reports whether the rules would keep a task that has joined from a worker.
+// WouldAvoid reports whether the rules would keep a task from a worker. The task must have joined
+// the placement (see Join).
 func (p *Placement) WouldAvoid(task *Task, rules []Avoid, worker *Worker) bool {
 	if !worker.excludedBy(rules) {
 		return false

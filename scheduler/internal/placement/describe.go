@@ -158,6 +158,7 @@ func (set *needsSet) describeShortage(workers []*Worker) string {
 	}
 	accessText := cmp.Or(missingPermission(needs, workers), missingFolder(needs, workers))
 	switch {
+	// Even in a farm without workers, a program or a command gets accessText, which names --allow.
 	case len(workers) == 0 && accessText == "":
 		return "a worker, there is none"
 	// Some worker has the stated needs, so only a bar against its token excludes it.

@@ -95,7 +95,7 @@ type tenancy struct {
 	keepCount  int          // number of the tenants that keep slots
 	usedSlots  map[Loop]int // booked slots on all workers
 	shareSlots map[Loop]int // slots that a loop keeps for itself from its own priority, on all workers
-	awaited    []*Worker    // the workers with isAwaitedByLarger
+	awaited    []*Worker    // workers for which a candidate with a requirement waits (isAwaitedByLarger)
 
 	holdsAnchors bool // HoldAnchors has been called
 }

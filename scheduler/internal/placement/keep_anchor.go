@@ -6,7 +6,8 @@ import "slices"
 // keep.go). The rules in this file decide whether a candidate fits beside the kept slots, once
 // HoldAnchors has been called. admitsBesideKeeps decides for most candidates, and admitsBound for
 // those that can run on only one worker. Both add up an occupancy (see keep_room.go), and look
-// whether the candidate still has room. They rest on three ideas.
+// whether the candidate still has room. A loop's share (Keep.Share) is the slots that it keeps even
+// from tasks of its own priority. The rules rest on three ideas.
 //
 // Anchors. A loop with working copies on a worker has an anchor there: a slot and the resources for
 // one of its tasks, which no other candidate gets, whatever its priority. The caller ends the

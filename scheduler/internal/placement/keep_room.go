@@ -25,11 +25,11 @@ type slotSelector func(*loopTenant) int
 // selectNone selects no kept slot.
 func selectNone(*loopTenant) int { return 0 }
 
-// lowestPriority is a priority from which all slots are kept.
+// lowestPriority is the lowest priority of a task. Loops keep the most slots from such a task.
 const lowestPriority = math.MinInt32
 
-// selectKeptFrom selects the slots that other loops keep from a task with the given priority and
-// loop.
+// selectKeptFrom selects the slots that other loops withhold from a task with the given priority
+// and loop.
 func selectKeptFrom(priority int32, loop Loop) slotSelector {
 	return func(tenant *loopTenant) int {
 		if tenant.loop == loop {

@@ -65,7 +65,8 @@ func (k *key) bucketListFor(sub *subqueue) *[]*bucket {
 	return &k.buckets
 }
 
-// removeIdleKey removes a key without tasks, at once or when its rate no longer matters.
+// removeIdleKey removes a key without tasks, at once or when its rate no longer matters. A key that
+// has tasks stays, and only leaves the heap of idle keys.
 func (p *Placement) removeIdleKey(k *key) {
 	heap.Remove(&p.idleKeys, k)
 	if k.tasks > 0 {

@@ -61,7 +61,7 @@ type limiter struct {
 	job       *job   // nil for a queue or key
 	running   int    // booked attempts
 	reserving int    // candidates that have reserved a worker, which count as if they had started
-	claimed   int    // tasks with a claim, which count in the same way
+	claimed   int    // tasks with a claim (see Placement.Claim), which count in the same way
 	waiting   int    // candidates in its buckets; 0 for a job, which has no rate
 	// nextDue is the time at which the next attempt would be due if all had started evenly (the
 	// theoretical arrival time of the GCRA). 0 means that none has started.
@@ -119,7 +119,7 @@ func (l *limiter) check(now int64) (blocked bool, until int64) {
 		return false, 0
 	case slack < 0: // the promised attempts take the whole burst, however much time passes
 		return true, waitsForEvent
-	case l.reserving > 0: // the reservations end with this round, which updates the limiter
+	case l.reserving > 0: // the end of this round of assignments ends the reservations, and updates l
 		return true, waitsForEvent
 	}
 	return true, l.nextDue - slack

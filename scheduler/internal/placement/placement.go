@@ -187,7 +187,8 @@ type Preference struct {
 
 // Take chooses the worker for the result of Next, and dequeues the task. It returns nil if no
 // worker has capacity. Next then skips the tasks for these workers until one of them gains
-// capacity. A task with a requirement reserves a worker instead.
+// capacity. A task with a requirement reserves a worker instead. Take also returns nil if the task
+// must leave the free capacity to a loop that keeps its slots.
 func (p *Placement) Take(task *Task, prefer Preference) (worker *Worker) {
 	if p.KeepsSlots() && task.Pool().IsOrdinary() { // loops keep only ordinary slots
 		if !prefer.Bound {

@@ -25,8 +25,8 @@ func (p Pool) key() string {
 	if p.IsOrdinary() {
 		return ""
 	}
-	// No need is empty, so the key of a set without a pool does not begin with a zero byte and a
-	// digit.
+	// A zero byte and a digit cannot begin the key of a set without a pool. That key is empty, or
+	// begins with a need, which is never empty, or with the two zero bytes of avoidance.key.
 	return "\x00" + strconv.Itoa(int(p.Slots)) + " " + p.Name + "\x00"
 }
 

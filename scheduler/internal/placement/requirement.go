@@ -115,7 +115,7 @@ func (p *Placement) openRequirement(asked *Requirement) *requirement {
 		countedAxis: asked.Units(),
 	}
 	if asked.Memory > 0 {
-		// That axis concerns only tasks that ask for no memory, so any value must cover it.
+		// spareMemoryAxis concerns only tasks that ask for no memory, so any value must cover it.
 		req.baseExtent[spareMemoryAxis] = math.MinInt64
 	}
 	if len(asked.Counted) > 0 {

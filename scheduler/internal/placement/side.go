@@ -39,7 +39,8 @@ type side struct {
 	candidates int // number of the candidates in these subqueues
 }
 
-// Side returns the side of the task's share, or 0.
+// Side returns the side of the task's share. It returns the zero Side if the task has no side, or
+// has not joined.
 func (t *Task) Side() Side {
 	if t.bucket == nil {
 		return noSide
@@ -134,7 +135,9 @@ func (p *Placement) firstWithoutKey(s Side, priority int32, isEligible func(*sub
 	return first
 }
 
-// owesSide reports whether another side has its turn before a further task of this side.
+// owesSide reports whether the competitor has its turn before a further task with the shares s.
+// That is so if the competitor belongs to another side, whose share runs no more attempts than the
+// share of this side.
 func (s shares) owesSide(competitor shares) bool {
 	if s.ofSide == nil || competitor.ofSide == nil {
 		return false

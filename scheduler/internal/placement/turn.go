@@ -14,11 +14,11 @@ import "farm/scheduler/internal/heap"
 //	  workerGroup.keyTurns    subqueues
 //	    subqueue.keyTurns     buckets with keys
 //
-// A candidate with a requirement can reserve a worker, and its key then comes last for the rest of
-// the round (see reserve.go). But a key can have hundreds of buckets with requirements, so a change
-// of the key must be cheap for each. Subqueues with a requirement are therefore not in
-// workerGroup.keyTurns, and their own heaps ignore reservations. Placement.bucketInTurn searches
-// these subqueues instead.
+// A candidate with a requirement, such as memory or GPUs, can reserve a worker. Its key then comes
+// last for the rest of the round of assignments, which ends when Next returns nil (see reserve.go).
+// But a key can have hundreds of buckets with requirements, so a change of the key must be cheap
+// for each. Subqueues with a requirement are therefore not in workerGroup.keyTurns, and their own
+// heaps ignore reservations. Placement.bucketInTurn searches these subqueues instead.
 
 // byTurn is an item in a heap that is ordered by the turns of keys.
 type byTurn[T ranked[T]] struct{ item T }

@@ -10,7 +10,7 @@ import (
 // A task can run on a worker if the worker fits its needs, such as labels, and has capacity. For a
 // task without a requirement, capacity is a free slot, or a place among the attempts that the
 // worker gets in advance, which wait there for a slot. requirement.go has the rules for the other
-// tasks.
+// tasks. "This round" is the present round of assignments, which ends when Next returns nil.
 
 // Worker is the part of a worker that a Placement keeps. The caller embeds it.
 type Worker struct {

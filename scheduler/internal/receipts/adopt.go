@@ -23,6 +23,8 @@ import (
 //	AdoptingChanges  adoptChanges     later changes by work without an ID, from the histories
 //	RemovingMarks                     deletes the loop markers, which the receipts replace
 
+// A marker (record.LoopMarker) is what a loop left in each member at the levels before receipts.
+
 // adoptionKey is the key of the record of an adoption, which exists from the first AdoptWork on.
 const adoptionKey = "Ia"
 
@@ -293,6 +295,8 @@ func (b *Book) adoptLoopMarker(l *ledger.Ledger, ns *record.Namespace, marker *r
 		if taskID == "" || !group.HasGeneratedRoot(taskID) { // a task with a chosen ID has a receipt of its own
 			return
 		}
+		// The ledger keeps only the sum from before the change. It needs the later sum only to
+		// notice that a change was reverted.
 		sums := func() (before, after uint64) { return uint64(leftByLoop), 0 }
 		change := ledger.Change{Name: itemKey[len(record.VariablePrefix):], Existed: true, Sums: sums}
 		l.ApplyOther(taskID, []ledger.Change{change}, ns.Version)

@@ -127,7 +127,7 @@ func (b *Book) findReceipt(namespace, key string) *ledger.Receipt {
 
 // findTaskReceipt is findReceipt for a single task. If the task sets a variable, setRequest is the
 // first result of splitSetID, and otherwise empty. The sets of clients of release 0.11 have their
-// receipts under that key.
+// receipts under setRequest instead of key.
 func (b *Book) findTaskReceipt(namespace, key, setRequest string) *ledger.Receipt {
 	receipt := b.findReceipt(namespace, key)
 	if receipt == nil && setRequest != "" && setRequest != key {
@@ -181,6 +181,7 @@ func (b *Book) AreKept() (forNew, forEarlier bool) {
 // effect in a namespace. It returns 0 if there is no such receipt, and otherwise at least 1.
 func (b *Book) RanAt(namespace, id string) int64 {
 	for _, key := range []string{id + groupSuffix, id} {
+		// A loop counts even while it runs, when its HasRun is still false.
 		if receipt := b.findReceipt(namespace, key); receipt != nil && (receipt.HasRun || receipt.Kind == ledger.Loop) {
 			return ranAt(receipt)
 		}

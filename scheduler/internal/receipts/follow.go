@@ -11,14 +11,15 @@ import (
 )
 
 // This file writes the receipts while work takes effect. A command, which is a client's task, step
-// or loop with a chosen ID, leaves a receipt in the ledger of each namespace that it changes. The
-// receipt grows with the commit of a task, in these calls of the scheduler:
+// or loop with a chosen ID, leaves a receipt in the ledger of each namespace that it changes. Its
+// key identifies these receipts, and its home is the first namespace of its group. A receipt grows
+// with the commit of a task, in these calls of the scheduler:
 //
 //	BeforeChange      begins the receipt, and records the names that the task changes
 //	AttributeSubtask  notes the messages of the task, whose effects belong to the same command
 //	RecordSuccess     stores the receipt with the result
 //
-// All three run in the same command of the log, so no crash separates an effect from its receipt.
+// All three run in the same call of State.Step, so no crash separates an effect from its receipt.
 // An effect that no receipt can show, such as a sent mail, marks its command as escaped
 // (markEscape).
 

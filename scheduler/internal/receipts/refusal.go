@@ -14,6 +14,9 @@ import (
 // replay.go). Each describe method looks for one cause of a refusal, and returns its text or "".
 // The refusal names the first cause, and carries the advice (record.Anew) with which the script can
 // begin anew.
+//
+// The home of a command is the first namespace of its group. Namespaces outside the group know the
+// command as an author, which is the key of its receipts together with its home.
 
 // checkReplay refuses a command that would not end as it does in an empty farm. isStuck means that
 // its effect is gone from some members, and that it cannot run again.
@@ -188,8 +191,8 @@ func (b *Book) toRemoveAndStop(namespaces []string) (existing, loopIDs []string)
 	return existing, loopIDs
 }
 
-// unfinishedWork returns the timers and other live subtasks of the commands whose home, the first
-// namespace of their group, is among the given ones.
+// unfinishedWork returns the timers and other live subtasks of the commands whose home is among the
+// given namespaces.
 func (b *Book) unfinishedWork(homes map[string]bool) []*record.Task {
 	if !b.live.HasAnyAuthor() {
 		return nil

@@ -354,7 +354,7 @@ func (r *Replay) acceptLosses(at record.Moment) {
 	if step.Undone {
 		step.Undone, step.TookBack = false, false
 		step.Round = step.Done
-		step.Created = uint64(len(step.Group))
+		step.Created = uint64(len(step.Group)) // that round lacks no parts
 		step.Stopping = step.IsLoop()
 	}
 }

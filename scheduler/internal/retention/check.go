@@ -55,7 +55,7 @@ func (r *Store) Check(each eachRecord) {
 		_, err := record.ReadNumber(b)
 		return err
 	})
-	// The list has a total for its tasks of jobs.
+	// The record at outcomesKey has the total of the list's results: the tasks that belong to jobs.
 	each(outcomesKey, func(string, []byte) error {
 		var results Amount
 		reader := listReader{list: &r.list}
@@ -172,7 +172,7 @@ func (r *Store) checkClasses() (count uint64, err error) {
 	}
 	r.Check(each)
 	var keptFailures Amount
-	destinations := map[string]bool{}
+	destinations := map[string]bool{} // kept failures have one class for each destination
 	each(expiryPrefix, func(key string, b []byte) error {
 		count++
 		entry := mustClassEntry(key, b)

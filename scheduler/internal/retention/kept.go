@@ -87,6 +87,7 @@ func (r *Store) keptForJobUntil(taskID string, at record.Moment) int64 {
 		return at.Now + heldExtension
 	}
 	task := record.MustDecodeTask(r.rec.Get(taskPrefix + taskID))
+	// A task's own retention period, Keep, overrides that of its job.
 	if task.Job == "" || task.Timing().Keep != 0 {
 		return 0
 	}
@@ -118,7 +119,9 @@ func (r *Store) isWanted(task *record.Task, at record.Moment) bool {
 	if at.Level < since.WantedFailures {
 		return false
 	}
-	// A kept failure gets here only if it has ended before such failures had retention classes.
+	// A kept failure is a failed subtask that stays until somebody retries or removes it (see
+	// kept_failures.go). It gets here only if it has ended before such failures had retention
+	// classes.
 	if task.StallsLoop() || r.IsKeptFailure(task, at.Level) {
 		return true
 	}

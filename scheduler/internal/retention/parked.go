@@ -75,7 +75,7 @@ func (r *Store) Hear(cmd *record.Hear) record.Result {
 	if task == nil || task.Order != cmd.Order || task.Hearing() != source.Unheard || !task.Source().NeedsHearing() {
 		return record.Result{Code: record.Duplicate}
 	}
-	if task.Facts.Source == 0 { // a record of an earlier level cannot store that fact
+	if task.Facts.Source == 0 { // a record of an earlier level has no Facts, so it cannot store Awaited
 		return record.Result{Code: record.Duplicate}
 	}
 	task.Facts.Awaited = true // the record keeps its size, and the task stays parked

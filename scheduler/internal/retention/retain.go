@@ -86,6 +86,7 @@ func (r *Store) retainWithoutClasses(task *record.Task, entry listEntry, at reco
 	}
 	r.kept.add(&keptTask{id: entry.id, ended: at.Now, until: at.Now + keep, size: entry.size})
 	for n := 0; n < maxExpiredTasks && r.kept.total().exceeds(r.Limits.Kept); n++ {
+		// From the level OrderedFolds on, a task that is still wanted or needed ends the loop.
 		if removed := r.expireOrExtendKept(at); !removed && at.Level >= since.OrderedFolds {
 			return
 		}

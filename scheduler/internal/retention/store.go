@@ -63,8 +63,8 @@ func New(rec record.Records, live active.LiveWork, steps *loops.Store, deploymen
 	}
 }
 
-// ListCounters returns the counters of the list, for the record "m" of the state: the numbers of
-// its oldest and its next entry, and its bytes.
+// ListCounters returns the counters of the list: the numbers of its oldest and its next entry, and
+// its bytes. The scheduler loads and stores them with its own counters, in the record "m".
 func (r *Store) ListCounters() (first, next, bytes *uint64) {
 	return &r.list.first, &r.list.next, &r.list.bytes
 }
@@ -119,7 +119,8 @@ func encodeID(id string) []byte { return append([]byte{record.RecordVersion}, id
 
 func decodeID(value []byte) string { return string(value[1:]) }
 
-// releaseAtOnce is the time for FileStore.Release with which files do not stay as spares.
+// releaseAtOnce is the time for FileStore.Release with which unused files go at once, and do not
+// stay for a later reuse.
 const releaseAtOnce = 0
 
 // Limits has the limits of finished tasks and jobs. Only tests use others than [DefaultLimits].

@@ -22,5 +22,5 @@
 //	W/<worker>    the folders that the worker has not seen
 //	H/<worker>    its failures, which can lead to a quarantine
 //	HS/<worker>   its streaks, which can lead to a cooldown
-//	H             the works for which workers pause
+//	H             the works (sets of similar tasks, such as a job) for which workers pause
 package workers

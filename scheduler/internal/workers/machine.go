@@ -89,6 +89,8 @@ func (h *Health) marksOfHost(host uint64) []placement.Mark {
 			continue
 		}
 		for _, track := range h.tracks[worker][quarantine] {
+			// Excused failures are too old to give marks. Pending failures are those of tasks that
+			// have not ended.
 			if track.failures.count > 0 && !track.failures.excused {
 				marks = append(marks, track.work.HostMark(host))
 			}

@@ -10,7 +10,7 @@ import (
 
 // The placement knows nothing about failures. It only knows the marks that a worker has, and the
 // rules with which a task avoids marks. Health derives both from the track records. Each mark
-// belongs to one work:
+// belongs to one work, which is a set of similar tasks, such as those of one job:
 //
 //	failed       a task has failed on the worker, and has not turned out to be bad
 //	pending      such a task has not ended, so the cause is still open
@@ -71,7 +71,8 @@ func (h *Health) ApplyMarks() (rulesChanged bool) {
 	if !h.marksChanged && !h.worksChanged {
 		return false
 	}
-	// A mark never leaves a task without a worker, so this call strands no transaction.
+	// The result does not matter here: the placement ignores a mark that all suitable workers have,
+	// so a mark never leaves a task, such as a transaction, without a worker.
 	h.placement.UpdateServed()
 	rulesChanged = h.worksChanged
 	h.marksChanged, h.worksChanged = false, false
@@ -131,6 +132,7 @@ func (h *Health) avoidRules(task *record.Task, hold record.Hold) (rules []placem
 		return nil
 	}
 	work := task.Work()
+	// A work is pausing while a worker is quarantined or cools down for it, and for a while after.
 	isPausing := h.indexOfPausing(work) >= 0
 	if hold == record.HeldByTask {
 		rules = appendOwnRules(rules, task, work, record.UnfitMark)

@@ -13,12 +13,13 @@ import (
 // A quarantine is one of the two pauses of [Health]. It keeps the tasks of one work, such as a job,
 // away from a worker on which they fail although they succeed elsewhere.
 //
-// A failure alone proves nothing against a worker, so it only makes retries prefer other workers.
-// An error that a method returns to its caller does not count at all. Otherwise the later fate of
-// the task decides. If the task fails for good, its input was bad, and the worker is acquitted. If
-// it succeeds elsewhere, that confirms the failure. Three confirmed failures quarantine the worker,
-// and so does one if the worker was unfit: if it could not start the attempt, or could not store
-// its result.
+// A failure alone proves nothing against a worker, so it only gives the worker a mark (see
+// marks.go), which makes retries prefer other workers. An error that a method returns to its caller
+// does not count at all. Otherwise the later fate of the task decides. If the task fails for good,
+// its input was bad, and the worker is acquitted. If it succeeds elsewhere, that confirms the
+// failure. Three confirmed failures quarantine the worker, and so does one if the worker was unfit:
+// if it could not start the attempt, or could not store its result. One also suffices if another
+// worker of the same machine is quarantined for the work.
 //
 // A timer makes Health review the failures of a worker from time to time. When a review ends a
 // quarantine, the worker is on probation until the next review. A failure in that time quarantines

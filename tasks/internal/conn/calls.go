@@ -45,6 +45,7 @@ type Call struct {
 // If long is true, the answer can take as long as a task runs, and only the time without a usable
 // node counts for the timeout.
 func (c *Conn) Do(ctx context.Context, msg *api.Call, long bool) (*api.Reply, error) {
+	// An urgent call can bypass a congested stream, and then already has its answer.
 	if r := c.overtake(ctx, msg); r != nil {
 		return r, nil
 	}

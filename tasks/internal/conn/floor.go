@@ -44,7 +44,7 @@ func (*oldFarmError) Unwrap() error { return errors.ErrUnsupported }
 func (c *Conn) holdsBack(call *Call) bool { return !c.hasFloor && call.msg.GetStatus() == nil }
 
 // recordLevel records the level that any node has stated, or 0 if a node has refused the question.
-// The caller must hold mu.
+// It then releases the held calls, or begins to ask the leader. The caller must hold mu.
 func (c *Conn) recordLevel(level uint64) {
 	c.level = max(c.level, level)
 	switch {

@@ -86,7 +86,7 @@ func (c *Conn) answerTimeout() time.Duration {
 
 // updateMembers stores the addresses of the members. After the first answer of a session it changes
 // to the leader, at most once in a term, because the leader need not forward calls. In a farm with
-// many workers, a client does that only when it has calls, so that their idle clients spread over
+// many workers, a client does that only when it has calls, so that idle clients stay spread over
 // all nodes.
 func (c *Conn) updateMembers(s *session, status *api.Status) {
 	c.mu.Lock()

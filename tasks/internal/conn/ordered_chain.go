@@ -9,7 +9,8 @@ import (
 )
 
 // A chain orders the submissions to one namespace. Each submission names in Follows the task that
-// must exist before it: that of the last earlier submission that is expected to create a task.
+// must exist before it: that of the last earlier submission that is expected to create a task. The
+// client sends the submissions in rounds, and each round repeats those that came too early.
 //
 // A submission that repeats the unique key of an earlier one is expected to create none. In the
 // list A, B, C, where A and B share a key, C therefore follows A. But A can end before B arrives,

@@ -26,7 +26,8 @@ func isUrgent(msg *api.Call) bool {
 // congestedSession returns the current session if a new call may have to wait behind other calls,
 // and otherwise nil.
 func (c *Conn) congestedSession() *session {
-	// Probe whether a small call would get credit, without keeping that credit.
+	// Credit limits the bytes of pending calls. Probe whether a small call would get credit,
+	// without keeping that credit.
 	hasCredit := c.pendingCredit.TryAcquire(callOverhead + largeCall)
 	if hasCredit {
 		c.pendingCredit.Release(callOverhead + largeCall)

@@ -307,7 +307,8 @@ func (c *Conn) setSession(s *session) {
 }
 
 // beginSession makes s the current session and enqueues all calls without an answer, in the order
-// in which they were made.
+// in which they were made. It leaves out the calls that wait for the feature level of the farm, and
+// drops the internal calls, which the client makes for itself.
 func (c *Conn) beginSession(s *session) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -478,8 +479,8 @@ func (c *Conn) acceptReply(s *session, reply *api.Reply, now time.Time) *Call {
 }
 
 // retryLater repeats a call after a pause, because the node could not serve it. If the node has
-// served no call for a while, retryLater ends the session, and the client tries another node. The
-// caller must hold mu.
+// served no call for a while, retryLater ends the session, and the client tries another node. An
+// internal call is dropped instead. The caller must hold mu.
 func (c *Conn) retryLater(s *session, call *Call, why *api.Error, now time.Time) {
 	if call.internal {
 		c.removePending(call)

@@ -55,6 +55,8 @@ func (c *Conn) nextCheck(now time.Time) time.Duration {
 // transfer has more time. The caller must hold mu.
 func (c *Conn) timedOut(call *Call, now time.Time) bool {
 	since := call.started
+	// A call that is held back until a node states the feature level gets no extra time, even if it
+	// is long.
 	if c.holdsBack(call) {
 		return now.Sub(since) > c.timeout
 	}

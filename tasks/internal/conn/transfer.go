@@ -6,8 +6,9 @@ import "time"
 // the side that receives the message sends empty messages meanwhile, and timeouts count from the
 // last progress in either direction.
 
-// congestedAfter is how long the question for the members must have waited before arriving bytes
-// count as a slow transfer. Otherwise the answers to that question could hide a stalled call.
+// congestedAfter is how long the connection's regular question for the members of the cluster
+// (askMembers) must have waited before arriving bytes count as a slow transfer. Otherwise the
+// answers to that question could hide a stalled call.
 const congestedAfter = 2 * checkInterval
 
 // observeTransfer records the progress of a transfer that delays answers. The caller must hold mu.
@@ -23,7 +24,8 @@ func (c *Conn) observeTransfer(s *session, now time.Time) {
 	}
 	if receiving {
 		// The node closes a connection that is silent and does not answer a ping, and its ping
-		// waits behind the large message.
+		// waits behind the large message. So let the session send an empty message, unless one is
+		// due already.
 		select {
 		case s.acknowledge <- struct{}{}:
 		default:

@@ -182,7 +182,8 @@ func (c Content) CheckGrants(entries []bundle.Entry) error {
 	return nil
 }
 
-// Same reports whether two tasks have the same attachments, without a look at the files.
+// Same reports whether two tasks have the same attachments, without a look at the files. It does
+// not compare Store and Attributes.
 func (c Content) Same(other Content) bool {
 	sameCode := c.Program == other.Program && c.Command == other.Command && slices.Equal(c.Scripted, other.Scripted)
 	return sameCode && c.Stored == other.Stored && c.Arguments == other.Arguments &&

@@ -64,7 +64,9 @@ type Readers interface {
 // Readers is gobuild.Package.Readers for a program that has passed CheckMethods.
 func (p *Program) Readers(ctx context.Context) Readers { return p.source.(loadedSource).Readers(ctx) }
 
-// CheckOnces returns an error if the receiver of a method stores a harmful sync.Once. p can be nil.
+// CheckOnces returns an error if the receiver of a method stores a sync.Once that fills something
+// which farm does not store. The next process would find the Once done, and its data empty. p can
+// be nil.
 func (p *Program) CheckOnces(ctx context.Context, method string) error {
 	if p == nil || p.source == nil {
 		return nil

@@ -135,7 +135,8 @@ type Parcel struct {
 	cachePath string       // file that keeps the manifest, or empty
 }
 
-// ScanParcel returns the parcel of a bundle, without reading its files.
+// ScanParcel returns the parcel of a bundle, without reading its files. If attributes is true, it
+// uses bundle.ScanWithAttributes.
 func ScanParcel(what string, sources []bundle.Source, attributes bool) (*Parcel, error) {
 	scan := bundle.Scan
 	if attributes {
@@ -274,8 +275,9 @@ func (c *Carrier) selectLacking(ctx context.Context, parcels []*Parcel, progress
 	return lacking, c.CheckSpace(ctx, missingTotal)
 }
 
-// checkKept returns ErrNotFound if the farm lacks a parcel that the client cannot send. It reads
-// the parcel, because a deposed leader can have wrongly reported chunks as missing.
+// checkKept returns ErrNotFound if the farm lacks a parcel that the client cannot send, such as the
+// program of a schedule that the client has read from the farm. It reads the parcel, because a
+// deposed leader can have wrongly reported chunks as missing.
 func (c *Carrier) checkKept(ctx context.Context, p *Parcel) error {
 	r := transfer.NewReader(ctx, c.conn.GetChunks, p.Manifest)
 	defer r.Close()

@@ -41,7 +41,7 @@ func main() {
 	}
 }
 
-// rename reads all files before it writes the first.
+// rename gives the module in a checkout a new path. It reads all files before it writes the first.
 func rename(checkout, to string) error {
 	if err := module.CheckPath(to); err != nil {
 		return err
@@ -91,6 +91,8 @@ func readCheckout(dir string) (map[string][]byte, error) {
 const cellLibrary = "coord"
 
 // renamer finds the old module path. Each pattern has the text before and after it as groups.
+// packagePath matches the path of a package, constant matches the line `const module = "farm"`, and
+// inModule matches the module path in a line of a go.mod file.
 type renamer struct {
 	from, to                        string
 	packagePath, constant, inModule *regexp.Regexp
@@ -114,7 +116,7 @@ func newRenamer(from, to string, files map[string][]byte) *renamer {
 	}
 }
 
-// rewrite returns the new content of a file.
+// rewrite returns the new content of a file. A file with a zero byte is binary, and stays as it is.
 func (r *renamer) rewrite(name string, old []byte) []byte {
 	if bytes.IndexByte(old, 0) >= 0 || !bytes.Contains(old, []byte(r.from)) {
 		return old

@@ -63,6 +63,7 @@ func (r *release) build(platforms []platform, compile func(p platform, binary st
 	defer os.RemoveAll(scratch)
 	binary := filepath.Join(scratch, "farm")
 	log.Print("building version ", r.version)
+	// sharedFiles runs a binary for this machine, to get the shell completions and the manual.
 	if err := errors.Join(os.MkdirAll(r.out, 0o755), compile(host, binary)); err != nil {
 		return err
 	}
@@ -113,7 +114,8 @@ func (r *release) writePackages(p platform, files fileTree) error {
 	if err := files.write(dir, r.time); err != nil {
 		return err
 	}
-	// Unlike "go tool", this command follows GOFLAGS, and so shares the cache with other builds.
+	// The pattern "tool" means the tools in go.mod, of which nfpm is the only one. Unlike "go
+	// tool", "go build" follows GOFLAGS, and so shares the cache with other builds.
 	nfpm := filepath.Join(dir, "nfpm")
 	if _, err := output(filepath.Join(r.checkout, "tools", "dist"), nil, "go", "build", "-buildvcs=false", "-o", nfpm, "tool"); err != nil {
 		return err

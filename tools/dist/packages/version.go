@@ -25,8 +25,8 @@ func sourceTime(checkout string) (t time.Time, err error) {
 	return time.Unix(seconds, 0).UTC(), nil
 }
 
-// gitVersion returns the tag of the commit. For other commits it returns a version that package
-// managers sort after the previous tag, and by time.
+// gitVersion returns the tag of the commit. For other commits, and for a checkout with changes, it
+// returns a version that package managers sort after the previous tag, and by time.
 func gitVersion(checkout string, committed time.Time) (string, error) {
 	describe := func(args ...string) (string, error) {
 		return output(checkout, nil, "git", append([]string{"describe", "--tags", "--match=v[0-9]*"}, args...)...)
@@ -37,6 +37,7 @@ func gitVersion(checkout string, committed time.Time) (string, error) {
 	} else if exact, _ := describe("--dirty"); exact == tag {
 		return tag, nil
 	}
+	// With all tags excluded, Git prints only the hash of the commit.
 	commit, err := describe("--exclude=*", "--always", "--abbrev=8", "--dirty=.dirty")
 	return tag + "+" + committed.Format("20060102150405") + "." + commit, err
 }

@@ -47,10 +47,10 @@ func (a *Assistant) rasterize(ctx context.Context, code string) string {
 // not an expression.
 func (d *draft) finalExpression() (*piece, ast.Expr) {
 	for _, p := range slices.Backward(d.pieces) {
-		if len(p.stmts) == 0 {
+		if len(p.stmts) == 0 { // an import or a declaration
 			continue
 		}
-		if s, ok := p.stmts[0].(*ast.ExprStmt); ok {
+		if s, ok := p.stmts[0].(*ast.ExprStmt); ok { // a piece has at most one statement
 			return p, s.X
 		}
 		break

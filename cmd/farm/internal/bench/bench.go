@@ -26,9 +26,9 @@ type Settings struct {
 	NodeArgs []string      // additional arguments of "farm node"
 	Run      time.Duration // length of one run; 0: one second
 	Runs     int           // number of runs, of which the report contains the median; 0: 3
-	InFlight []int         // numbers of simultaneous calls; 0: 1, 16, 256, 4096
+	InFlight []int         // numbers of simultaneous calls; empty: 1, 16, 256, 4096
 	Only     []string      // names of the cases to measure; empty: those of Cases
-	Workers  []int         // numbers of workers in the case "workers"; 0: 1000, 5000
+	Workers  []int         // numbers of workers in the case "workers"; empty: 1000, 5000
 	Logf     func(format string, args ...any)
 }
 

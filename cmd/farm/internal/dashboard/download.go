@@ -133,7 +133,8 @@ func writeResults(ctx context.Context, c *tasks.Client, job *tasks.Job, w io.Wri
 
 // ignoreTrailingError returns nil for the errors that follow a job's last result. ErrIncomplete
 // needs no report, because the job's page shows it. Neither does ErrFileConflict, because the
-// archive has a folder for files with the same name.
+// archive has a folder for files with the same name. An error that also matches ErrNotFound stays:
+// farm no longer has the task of an input, so the download would lack results.
 func ignoreTrailingError(err error) error {
 	isOnlyIncomplete := errors.Is(err, tasks.ErrIncomplete) && !errors.Is(err, tasks.ErrNotFound)
 	if isOnlyIncomplete || errors.Is(err, tasks.ErrFileConflict) {

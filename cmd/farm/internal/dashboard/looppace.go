@@ -41,11 +41,11 @@ func (m *rateMeters) rate(d *loopData, now time.Time) float64 {
 	if m.byID == nil || len(m.byID) > maxRateMeters {
 		m.byID = map[string]*rateMeter{}
 	}
-	pace := m.byID[d.ID]
-	if pace == nil || now.Sub(pace.seen) > maxSampleGap {
-		pace = &rateMeter{}
-		m.byID[d.ID] = pace
+	meter := m.byID[d.ID]
+	if meter == nil || now.Sub(meter.seen) > maxSampleGap {
+		meter = &rateMeter{}
+		m.byID[d.ID] = meter
 	}
-	pace.seen = now
-	return pace.Rate(d.Run(), now)
+	meter.seen = now
+	return meter.Rate(d.Run(), now)
 }

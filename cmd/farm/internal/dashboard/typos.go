@@ -9,10 +9,10 @@ import (
 	"farm/tasks"
 )
 
-// A cell that does not compile is a typo. Its author corrects it and runs it again, so a retry of
-// the failed task would repeat the effect. The dashboard therefore removes the task, and keeps the
-// cell in its own memory. It cannot compile the cell first, because it can run in the process of a
-// node.
+// A cell that does not compile is a typo. Its author corrects it and runs it again, so a later
+// retry of the failed task, if it succeeded, would do the work twice. The dashboard therefore
+// removes the task, and keeps the cell in its own memory. It cannot compile the cell first, because
+// the dashboard can run in the process of a node.
 
 const (
 	// cellPrefix begins the IDs of the tasks of notebooks. static/controls.js uses it too.
@@ -27,7 +27,8 @@ type typo struct {
 	cell      *notebookCell
 }
 
-// removeTypo removes the task of a cell if it did not compile. t can be nil.
+// removeTypo removes the task of a cell that did not compile, or that uses something which cells
+// may not use. t can be nil.
 func (v *visit) removeTypo(ctx context.Context, t *tasks.Info) error {
 	if t == nil || t.State != tasks.Failed || t.Error == nil {
 		return nil

@@ -77,8 +77,8 @@ func bodyError(err error) error {
 	return badRequest("the body is incomplete: %v", err)
 }
 
-// receiveBody sets c.body, unless the route reads an archive itself. The node limits the size of
-// the body.
+// receiveBody sets c.body, unless the route reads an archive itself or takes no body. For a route
+// without a body, it only checks what the client has sent. The node limits the size of the body.
 func (c *call) receiveBody(rt route) error {
 	if rt.body == bodyOrArchive && isArchive(c.r) {
 		return nil

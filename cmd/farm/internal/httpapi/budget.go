@@ -97,7 +97,7 @@ func (c *call) reserveResult(size int64) error { return c.reserveAnswer(c.budget
 func (c *call) reserveValue(size int64) error { return c.reserveAnswer(c.budgets.values, size) }
 
 // reserveAnswer replaces the request's reservation for its answer by one for a value of size bytes.
-// A small value needs none.
+// A small value needs no reservation, and leaves an earlier reservation in place.
 func (c *call) reserveAnswer(budget *namedBudget, size int64) error {
 	if size <= smallValueBytes {
 		return nil

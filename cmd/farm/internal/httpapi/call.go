@@ -152,6 +152,7 @@ func (c *call) decode(v any) error {
 	decoder.DisallowUnknownFields()
 	err := decoder.Decode(v)
 	if typeErr, ok := errors.AsType[*json.UnmarshalTypeError](err); ok && typeErr.Field != "" {
+		// "JSON." is the name of the embedded struct taskopts.JSON, which the client does not see.
 		return badRequest("the field %s cannot be a JSON %s", strings.TrimPrefix(typeErr.Field, "JSON."), typeErr.Value)
 	}
 	switch {

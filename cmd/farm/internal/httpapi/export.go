@@ -80,7 +80,7 @@ func sendExport(c *call) error {
 		return err
 	}
 	defer content.Close()
-	c.dropResult()
+	c.dropResult() // the file is complete, so give the reserved memory back
 	info, err := content.Stat()
 	if err != nil {
 		return err

@@ -32,7 +32,8 @@ func sendFiles(c *call) error {
 	for _, err = range c.farm.JobResultsWith(c.r.Context(), job.ID, tasks.ResultOptions{EachFile: out}) {
 	}
 	// After a conflict of names, or for a job that lacks the end of its input, the archive still
-	// has all files of the job.
+	// has all files of the job. But if the error also matches ErrNotFound, the farm no longer has
+	// a task, whose files are then missing.
 	lacksOnlyInputs := errors.Is(err, tasks.ErrIncomplete) && !errors.Is(err, tasks.ErrNotFound)
 	if err == nil || errors.Is(err, tasks.ErrFileConflict) || lacksOnlyInputs {
 		out.started = true

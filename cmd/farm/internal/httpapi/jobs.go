@@ -143,7 +143,7 @@ func retryJob(c *call) error {
 	// completes that retry.
 	retry := tasks.RetryOptions{CPUs: options.CPUs, Memory: options.Memory, Number: first.retries + 1}
 	if now.inPipeline {
-		retry.Number = 0
+		retry.Number = 0 // the retry of a pipeline has no number
 	}
 	retried, err := c.farm.RetryJobWithTimeout(c.ctx, id, retry, options.Timeout)
 	switch {
@@ -152,14 +152,14 @@ func retryJob(c *call) error {
 			"with the field id and without its Idempotency-Key; that request can raise timeout, retries, memory and cpus", id)
 	case err != nil:
 		return err
-	case retriesOf(retried) <= first.retries:
+	case retriesOf(retried) <= first.retries: // the farm has begun no retry
 		return cmp.Or(retried.FoldError(), refuse(http.StatusConflict, "job %s has no failed inputs to retry", id))
 	}
 	return showJob(c)
 }
 
-// removeJob removes a job. A repetition of the request, with the same Idempotency-Key, spares a
-// newer job with that ID.
+// removeJob removes a job. A repetition of the request, with the same Idempotency-Key, succeeds if
+// the job is gone already, and spares a newer job with that ID.
 func removeJob(c *call) error {
 	id := c.r.PathValue("id")
 	first, now, err := c.jobAtFirstRequest()

@@ -210,6 +210,7 @@ func isOnlyForTasks(field string) bool {
 	if field == "After" { // for a job, it names jobs
 		return false
 	}
+	// UniqueWhile is a part of the option Unique, and has no row of its own in the table.
 	return field == "UniqueWhile" || slices.ContainsFunc(taskopts.Table, func(row taskopts.Option) bool { return row.Name == field && row.NoMap })
 }
 

@@ -43,7 +43,7 @@ func (c *call) verify(run *tasks.MapRun, spec *tasks.Map) error {
 
 // toleratesUnfit reports whether an input that does not fit the function gets a warning instead of
 // status 400. That is the case if the request has max_failures or stop_after, or if the job exists
-// already.
+// already. Both fields of the request arrive in spec.StopAfter.
 func (c *call) toleratesUnfit(ctx context.Context, id string, spec *tasks.Map) bool {
 	if spec.StopAfter != 0 {
 		return true

@@ -30,7 +30,8 @@ func (r *run) assign(before *scope, name, declaration string, set func(variable 
 // sharesMemory reports whether a variable shares memory with others, so that only a cell can change
 // it.
 func (s *scope) sharesMemory(name string) bool {
-	// This trial stores nothing: only the kind of its error matters.
+	// This trial stores nothing: only the kind of its error matters. ErrReadsItself wraps
+	// ErrNeedsEngine, but is about a JSON method of the type, and not about shared memory.
 	_, err := namespace.SetJSON(s.items, name, []byte("null"))
 	return errors.Is(err, namespace.ErrNeedsEngine) && !errors.Is(err, namespace.ErrReadsItself)
 }

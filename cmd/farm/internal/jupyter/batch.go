@@ -16,6 +16,7 @@ func (r *run) claimNamespace() error {
 	case r.temporary && r.currentNamespace == r.ownNamespace: // no other kernel knows this namespace
 		return nil
 	case !r.out.batch:
+		// Only a kernel whose notebook file has an entry in the catalog warns of a missing mark.
 		if err := r.markUsed(r.currentNamespace); err != nil && r.entry != nil {
 			r.io.Message("a batch run can change this namespace: %v", err)
 		}

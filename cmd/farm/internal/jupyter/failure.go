@@ -78,7 +78,8 @@ func (r *run) explainTask(err error, namespace, source string) error {
 }
 
 // annotateStack describes a failure with the line of source of each frame. It returns "" if the
-// frames have no exact positions, as on the engine yaegi.
+// failure has no stack, if the declarations of the namespace and the cell are not available, or if
+// the frames have no exact positions, as on the engine yaegi.
 func (r *run) annotateStack(taskErr *tasks.TaskError, namespace, cell string) string {
 	if len(taskErr.Stack) == 0 {
 		return ""

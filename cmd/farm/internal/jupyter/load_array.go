@@ -23,6 +23,6 @@ func (r *run) loadArray(name string, array *npy.Array, isDeclared bool) error {
 	if err != nil {
 		return fmt.Errorf("the type of the data does not fit the namespace, so declare %s yourself: %w\n%s", name, err, inference.declaration)
 	}
-	inference.memo.Hash = hashOfType(after.typeOf(name))
+	inference.memo.Hash = hashOfType(after.typeOf(name)) // tells assignInferred whether the type changes
 	return r.assignInferred(before, name, inference, set)
 }

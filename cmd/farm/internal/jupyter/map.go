@@ -25,9 +25,9 @@ import (
 //     compute.
 //   - Its fold collects the results in a second namespace. With the last one, it submits the tasks
 //     that set the notebook's variable (see mapSource).
-//   - The memos name the job until a kernel has seen its success. The ID of the job contains a hash
-//     of all that it computes, so a cell with the same hash continues it. Any other %map for the
-//     variable ends it.
+//   - A memo (mapMemo), which the kernel stores in the farm, names the job until a kernel has seen
+//     its success. The ID of the job contains a hash of all that it computes, so a cell with the
+//     same hash continues it. Any other %map for the variable ends it.
 //
 // mapList checks the types (checkMap), copies the namespace and picks the job (chooseJob), submits
 // the job and waits for it (runJob), and waits until the variable has the results (awaitStore).

@@ -18,7 +18,9 @@ import (
 )
 
 // The job of a %map outlives its cell and its kernel. This file records the job in the memos, finds
-// it again for a cell that continues it, ends it, and reads its results for %partial.
+// it again for a cell that continues it, ends it, and reads its results for %partial. The memos are
+// the facts about earlier cells that the farm keeps for a notebook. A parameter or field named
+// result is the name of the variable that gets the results of the %map.
 
 const (
 	// resultsPerPage is the number of results that readyResults reads with one call.

@@ -98,7 +98,7 @@ func (r *run) prepare(localFarm string) error {
 // dropWithEngines removes a namespace, its memos, and the namespaces that %%px and %map have
 // created for it.
 func dropWithEngines(ctx context.Context, conn *tasks.Client, name string) error {
-	if err := endMaps(ctx, conn, name, name+mapInfix, ""); err != nil {
+	if err := endMaps(ctx, conn, name, name+mapInfix, "" /* keptName */); err != nil {
 		return err
 	}
 	all, err := enginesOf(ctx, conn, name)

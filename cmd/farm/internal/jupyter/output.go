@@ -82,8 +82,8 @@ func (o *output) isFull() bool {
 	return o.printed > maxPrinted
 }
 
-// flush sends the pending text and progress. Unless final is true, it holds back an incomplete
-// UTF-8 sequence at the end of the text. The caller must hold o.mu.
+// flush sends the pending text and progress. It holds back an incomplete UTF-8 sequence at the end
+// of the text if final is false, or if maxPrinted has cut the text. The caller must hold o.mu.
 func (o *output) flush(final bool) {
 	for _, name := range streamNames {
 		text := o.pending[name]

@@ -10,7 +10,8 @@ import (
 	"farm/tasks"
 )
 
-// push runs "%push NAME [TARGETS]". The value travels as a list with one element.
+// push runs "%push NAME [TARGETS]". The value travels as a part with one element. A part is an
+// encoded slice, in which scatter and gather move lists between namespaces (see package live).
 func (r *run) push(s step) error {
 	name := s.args[0]
 	targets, choice, err := r.findTargets(r.workCtx, r.conn, s.args[1:])

@@ -26,7 +26,7 @@ type scope struct {
 	items        namespace.Items  // as stored, also in a scope of scopeAfter
 	pkg          *types.Package
 	imports      map[string]string // the path for each local name
-	declarations map[string]string // the source for each name
+	declarations map[string]string // the source for each key: "f", "T.M", or "A,B" for a group
 }
 
 // items returns the stored items of a namespace. A namespace that does not exist has none.

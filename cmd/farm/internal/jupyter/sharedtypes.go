@@ -38,7 +38,7 @@ func (r *run) prepareTargets(s step, targets []string, choice string, from *scop
 	if err != nil {
 		return err
 	}
-	if err := r.recordChange(s, targets, choice, ""); err != nil {
+	if err := r.recordChange(s, targets, choice, "" /* stepID */); err != nil {
 		return err
 	}
 	return r.forEachTarget(targets, func(i int) error { return r.declareTypes(targets[i], declarations[i]) })

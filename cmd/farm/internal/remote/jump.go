@@ -17,7 +17,8 @@ const maxJumps = 8
 // host behind the jump host.
 //
 // ssh turns ProxyJump into a ProxyCommand that starts another ssh, but passes no option on. So if
-// the user has made that ssh quiet, farm writes the ProxyCommand itself.
+// the user has made that ssh quiet, farm writes the ProxyCommand itself. If the user's own
+// ProxyCommand starts ssh, farm always adds the log level to that command.
 func audibleJump(ctx context.Context, settings map[string]string, jumpsLeft int) []string {
 	if rest, ok := strings.CutPrefix(settings["proxycommand"], "ssh "); ok {
 		return []string{"-o", "ProxyCommand=ssh -o " + usualLogLevel + " " + rest}

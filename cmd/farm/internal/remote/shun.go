@@ -22,7 +22,8 @@ func (al *allocator) shun(node string) {
 	al.shunned.Store(node, true)
 }
 
-// forgetPardoned stops shunning the machines that the policy no longer excludes.
+// forgetPardoned stops shunning the machines that the policy no longer excludes, and no longer
+// counts them as broken.
 func (al *allocator) forgetPardoned() {
 	avoided := al.policy.Avoided(time.Now())
 	al.broken = slices.DeleteFunc(al.broken, func(node string) bool { return !slices.Contains(avoided, node) })

@@ -22,8 +22,8 @@ const (
 	sampledRetries = 32
 )
 
-// findSuspect begins to suspect a machine if all workers run on it, the job only fails there, and
-// an input is about to use up its retries.
+// findSuspect begins to suspect a machine if all ready workers run on it, the job only fails there,
+// Slurm can exclude machines, and the next retry of an input needs another machine.
 func (al *allocator) findSuspect(ctx context.Context, job *tasks.Job) {
 	i := slices.IndexFunc(al.live, func(alloc *allocation) bool { return onlyFails(job, alloc) })
 	state := al.failing[job.ID]

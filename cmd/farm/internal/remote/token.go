@@ -14,7 +14,8 @@ const (
 	// renewEvery is the interval between renewals. It is a small part of
 	// tasks.RenewedTokenLifetime, so the token survives a time without a leader.
 	renewEvery = 20 * time.Second
-	// callTimeout limits one renewal or removal, and the calls of one measurement of the allocator.
+	// callTimeout limits one renewal or removal. It also limits the calls of one
+	// allocator.measureDemand or allocator.judgeMachines.
 	callTimeout = 10 * time.Second
 )
 
@@ -74,7 +75,8 @@ func (t *token) renew(ctx context.Context) error {
 }
 
 // revivedSince renews the token, and reports whether the token may have been expired for a while
-// after the given time. That happens during a long outage of the farm.
+// after the given time. That happens during a long outage of the farm. It reports false if the
+// renewal fails.
 func (t *token) revivedSince(ctx context.Context, since time.Time) bool {
 	if t.renew(ctx) != nil {
 		return false

@@ -67,8 +67,8 @@ func deployedVersion(info *tasks.DeploymentInfo) DeployedVersionJSON {
 	}
 }
 
-// DeploymentSettings calls line with the name and the text of each setting of a version. The text
-// of an absent one is "".
+// DeploymentSettings calls line with the name and the text of each setting of a version. For an
+// absent setting, it passes the text "" or omits the call.
 func DeploymentSettings(info *tasks.DeploymentInfo, line func(name, text string)) {
 	line("program", SizeText(info.ProgramBytes)+" for "+strings.Join(info.Archs, " and "))
 	line("shared", SizeText(info.SharedBytes))

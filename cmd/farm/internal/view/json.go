@@ -605,7 +605,7 @@ type GatherJSON struct {
 	Values     []json.RawMessage `json:"values" about:"the list"`
 }
 
-// nilIfEmpty returns m, or nil if m is empty, so that JSON omits the field.
+// nilIfEmpty returns m, or nil if m is empty.
 func nilIfEmpty(m map[string]string) map[string]string {
 	if len(m) == 0 {
 		return nil

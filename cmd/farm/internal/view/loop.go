@@ -132,7 +132,7 @@ func LoopWarning(ctx context.Context, c *tasks.Client, id string, names []string
 		_, found := slices.BinarySearch(sorted, name)
 		return found
 	}
-	for _, l := range loops {
+	for _, l := range loops { // Loops returns only running, failed and cancelled loops
 		if l.State != tasks.Cancelled && !l.Steerable && slices.ContainsFunc(l.Namespaces, isNamed) {
 			if hasRun(ctx, c, id, names) {
 				return "", nil

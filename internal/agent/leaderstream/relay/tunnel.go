@@ -19,7 +19,7 @@ const (
 	// directly.
 	recheckEvery   = time.Minute
 	recheckTimeout = 5 * time.Second
-	warnEvery      = 10 * time.Second
+	warnEvery      = 10 * time.Second // least time between two warnings of warnOfRefusal
 )
 
 // tunnel is a connection to the leader through another node. Its addresses are no IP addresses, so

@@ -64,7 +64,7 @@ type Gauge struct {
 	allocatedAtTaskEnd int64             // bytes that the process had allocated when its last task ended
 	samples            [4]metrics.Sample // reused by read
 	tidyTimer          *time.Timer       // returns the garbage of a large step after tidyDelay
-	unencoded          keptChanges
+	unencoded          keptChanges       // for a process that leaves its changes unencoded between tasks
 }
 
 // NewGauge returns the gauge of a process that has no namespace yet.
@@ -129,7 +129,8 @@ func (g *Gauge) Begin(memory, stored int64) {
 	g.loadedBytes = 0
 }
 
-// Limit sets the memory limit of the Go runtime for the task that has begun.
+// Limit sets the memory limit of the Go runtime for the task that has begun. If the goal has shrunk
+// below the size of the process, Limit also returns the garbage to the system.
 func (g *Gauge) Limit(goal int64) {
 	shrinks := goal < g.goal
 	g.setGoal(goal)

@@ -48,8 +48,8 @@ const (
 	// maxSlotProcesses is the greatest result of Limit.SlotProcesses. Each needs up to two threads
 	// of the worker, and Go permits 10,000.
 	maxSlotProcesses = 2048
-	// Bundles is the number of bundles of files that can wait on disk for their upload, in each of
-	// a worker's two upload lanes.
+	// Bundles is the number of bundles of files per slot that can wait on disk for their upload, in
+	// each of a worker's two upload queues: for small and for large uploads.
 	Bundles = 4
 	// perSupervisor counts the connection to the supervisor of commands, and its handle.
 	perSupervisor = 2

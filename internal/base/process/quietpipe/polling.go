@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// maxMonitorSleep is the longest time for which the monitor can sleep while a child works.
+// maxMonitorSleep is the longest time for which the monitor thread of the Go runtime can sleep
+// while a child works.
 const maxMonitorSleep = 50 * time.Millisecond
 
 // PollingReader is like Reader, but waits in the poller. That is cheaper if many children take

@@ -44,7 +44,8 @@ func DeclaredTag(tag reflect.StructTag) string {
 	return string(tag)
 }
 
-// invalidInName reports whether Go 1.26 ignores a name in a json tag that contains r.
+// invalidInName reports whether farm's JSON ignores a name in a json tag that contains r. The rule
+// is that of Go 1.26.
 func invalidInName(r rune) bool {
 	letterOrDigit := unicode15.Has(r) && (unicode.IsLetter(r) || unicode.IsDigit(r))
 	return !letterOrDigit && !strings.ContainsRune("!#$%&()*+-./:;<=>?@[]^_{|}~ ", r)

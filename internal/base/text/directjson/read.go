@@ -211,7 +211,7 @@ var (
 	}
 )
 
-// floatDigits is the length up to which a float64 holds every integer.
+// floatDigits is the number of decimal digits up to which a float64 holds every integer.
 const floatDigits = 15
 
 // dynamicValue reads the value for a variable of the type any. It gives up at an integer that a

@@ -24,7 +24,8 @@ func Reflected(t reflect.Type) (s Shape[reflect.Type]) {
 }
 
 // MayShow reports whether JSON has field i of a struct, or the fields that it embeds, unless other
-// fields take their names.
+// fields take their names. It is false for the field in "type node struct{ *node }", because JSON
+// does not follow that cycle.
 func MayShow(t reflect.Type, i int) bool {
 	d := t.Field(i)
 	f, inner, promotes := Read(Declared[reflect.Type]{Name: d.Name, Tag: string(d.Tag), Embedded: d.Anonymous, Type: d.Type}, Reflected)

@@ -45,7 +45,7 @@ func (s lossSearch) check(v reflect.Value, problem string) error {
 // lossSearch finds a field that JSON leaves out.
 type lossSearch struct {
 	hasMethod func(reflect.Value) bool // a method decides the JSON of the value
-	// isLoss reports whether such a field is a loss, given all fields of its struct.
+	// isLoss reports whether a field that JSON leaves out is a loss, given all fields of its struct.
 	isLoss func(field reflect.Value, all []jsonField) bool
 }
 
@@ -58,7 +58,7 @@ var (
 	emptiedStructs = lossSearch{hasMethod: hasFormInResults, isLoss: func(field reflect.Value, all []jsonField) bool {
 		return !field.IsZero() && !slices.ContainsFunc(all, func(f jsonField) bool { return f.Fate == jsonfields.Shown })
 	}}
-	// unsettableFields finds any field.
+	// unsettableFields finds any field that JSON leaves out, even a zero one.
 	unsettableFields = lossSearch{hasMethod: readsItself, isLoss: func(reflect.Value, []jsonField) bool { return true }}
 )
 

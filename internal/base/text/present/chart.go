@@ -325,7 +325,8 @@ func (d *drawing) drawSeries(i int) {
 		}
 		d.dotted = true
 	}
-	// This is a scatter chart, or a line with too many vertices.
+	// This is a scatter chart, or a line with too many vertices. linePath keeps at most four
+	// consecutive points in a column of pixels, so such a line runs back and forth: x is not sorted.
 	p, side := dotPath(&d.Series[i], d.xAxis, d.yAxis, maxDots/len(d.Series))
 	width := 6.0
 	if p.vertices > fewDots {

@@ -9,7 +9,7 @@ import (
 
 // orderedMembers is like partialMembers, but orders the members of an object whose keys are all
 // numbers by these numbers. JSON orders them as texts, in which 10 comes before 2. A member that
-// lacks its end stays the last one.
+// lacks its end stays the last one. An object with more than MaxElements members keeps its order.
 func orderedMembers(value []byte) iter.Seq[member] {
 	type numbered struct {
 		member
@@ -53,7 +53,7 @@ func keyNumber(key []byte) (float64, bool) {
 	if len(key) < len(`"0"`) || len(key) > longest || !isString(key) {
 		return 0, false
 	}
-	if n, ok := parseNumber(key); ok {
+	if n, ok := parseNumber(key); ok { // with its quotes, only "NaN", "+Inf" or "-Inf" is a number
 		return n, true
 	}
 	return parseNumber(key[1 : len(key)-1])

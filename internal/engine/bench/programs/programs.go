@@ -1,6 +1,7 @@
 // Package programs contains the benchmark programs. Each takes a size and returns a number that
 // depends on all its steps. The source is also a cell, so it only uses features that every engine
-// supports. It is not meant for users.
+// supports. The benchmarks compare it with the same programs in Python, in testdata/programs.py of
+// package bench. It is not meant for users.
 package programs
 
 import (

@@ -48,7 +48,9 @@ func IsGeneric(d ast.Decl) bool {
 	return false
 }
 
-// MayHaveEffects reports whether evaluating an expression may have side effects or panic.
+// MayHaveEffects reports whether evaluating an expression may have side effects or panic. It counts
+// calls, conversions, indexing, slicing, *p, assertions and receives. It misses other panics, such
+// as those of a division by zero and of p.f with a nil p.
 func MayHaveEffects(x ast.Expr) bool {
 	found := false
 	ast.Inspect(x, func(n ast.Node) bool {

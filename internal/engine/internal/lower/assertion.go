@@ -33,7 +33,7 @@ func (l *lowerer) isCellInterface(t types.Type) bool {
 }
 
 // lowerAssertion replaces an assertion to an interface by a call. For an assertion to a concrete
-// type, it adds a check of the type's name.
+// type that yaegi could confuse with another, it adds a check of the value's exact type.
 func (l *lowerer) lowerAssertion(cur *astutil.Cursor, assertion *ast.TypeAssertExpr) {
 	from, to := l.typeOf(assertion.X), l.typeOf(assertion.Type)
 	kind := assertOrPanic

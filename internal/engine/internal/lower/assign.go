@@ -9,8 +9,8 @@ import (
 	"farm/internal/engine/internal/gosrc"
 )
 
-// This file rewrites assignments and declarations of variables. Its usual remedy is a temporary: "x
-// = f()" becomes "t := f(); x = t", because yaegi would write the result straight into x.
+// This file rewrites assignments and declarations of variables. Its usual remedy is a temporary:
+// "x = f()" becomes "t := f(); x = t", because yaegi would write the result straight into x.
 
 // needsOwnCopy reports whether each iteration needs a new copy of the variable that id defines: the
 // statement can run again, and a closure or a pointer keeps the variable.
@@ -263,7 +263,8 @@ func (s *stmtLowerer) evaluateValues(values []ast.Expr) (pre []ast.Stmt) {
 
 func (s *stmtLowerer) isNil(x ast.Expr) bool { return s.l.info.Types[x].IsNil() }
 
-// needsTemps reports whether an assignment with one value must use new variables.
+// needsTemps reports whether an assignment with one value must use new variables, because yaegi
+// would write that value directly into the target (see assignThroughTemps).
 func (s *stmtLowerer) needsTemps(stmt *ast.AssignStmt) bool {
 	if len(stmt.Lhs) > 1 || isOperationToInterface(stmt.Rhs[0], s.l.typeOf(stmt.Lhs[0])) {
 		return true
@@ -341,7 +342,7 @@ func (s *stmtLowerer) isFuncCall(x ast.Expr) bool {
 // isFoldedConstant reports whether an argument is a constant that foldConstant has replaced by a
 // converted literal.
 func (s *stmtLowerer) isFoldedConstant(a ast.Expr) bool {
-	// l.types has the types of generated expressions only.
+	// Only an expression that the lowering has generated can be a folded constant.
 	if s.l.generatedTypes[a] == nil {
 		return false
 	}

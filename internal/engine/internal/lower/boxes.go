@@ -34,7 +34,8 @@ var hostOpeners = map[string]string{
 }
 
 // openBoxes passes an operand that can hold boxes through hostFunc, one of the constants above. The
-// extra arguments, such as the verb, go to the host's check of the operand.
+// extra arguments, such as the verb, go to the host's check of the operand. An operand with a
+// doubtful field goes through the check and hostFunc even if it holds no box.
 func (l *lowerer) openBoxes(x ast.Expr, hostFunc string, extraArgs ...string) ast.Expr {
 	if hostFunc == forEncoding && l.isStandardInterface(l.typeOf(x)) {
 		l.doubtWrapper(&x, "DoubtEncoded")

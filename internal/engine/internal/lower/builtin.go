@@ -66,7 +66,8 @@ func (l *lowerer) copyPanicValue(x *ast.Expr) {
 }
 
 // checkPanicValue replaces a nil operand of panic by the run-time error that Go has for it. A defer
-// or go statement delays the panic, so its operand must be able to hold that error.
+// or go statement delays the panic, so its operand must be able to hold that error. Otherwise the
+// cell is refused.
 func (l *lowerer) checkPanicValue(x *ast.Expr, isDelayed bool) {
 	t := l.typeOf(*x)
 	if l.info.Types[*x].IsNil() {

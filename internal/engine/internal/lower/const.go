@@ -66,7 +66,8 @@ func (l *lowerer) foldConstant(cur *astutil.Cursor) bool {
 	return false
 }
 
-// isTypedConstant reports whether a constant has a named type.
+// isTypedConstant reports whether a constant has a named type, such as time.Duration. A basic type
+// such as int64 does not count.
 func isTypedConstant(o types.Object) bool {
 	_, named := types.Unalias(o.Type()).(*types.Named)
 	return named
@@ -124,7 +125,7 @@ func (l *lowerer) constantLiteral(t types.Type, v constant.Value, pos token.Pos)
 		parts := []ast.Expr{floatLiteral(constant.Real(v), pos), floatLiteral(constant.Imag(v), pos)}
 		lit = &ast.CallExpr{Fun: ident("complex", pos), Lparen: pos, Args: parts, Rparen: pos}
 	}
-	// Convert the literal unless it has the type by default.
+	// Convert the literal unless it has the type by default, or the constant is untyped.
 	if _, named := types.Unalias(t).(*types.Named); named {
 		if basic.Kind() == types.Complex64 {
 			lit = callFunc("complex64", lit, pos)

@@ -16,7 +16,8 @@ import (
 // Yaegi's run-time types have no names, so the host attaches the name as a tag to a value that
 // enters an empty interface. But some values arrive there without a tag. This file adds doubts:
 // calls that show the host each operand whose type decides a result, as in an assertion or a map
-// key. The host refuses the cell if it cannot tell which type the operand has.
+// key. The host refuses the cell if it cannot tell which type the operand has. The form of a type
+// is its structure at run time, without its name.
 
 // positionLiteral returns a string literal "file:line", with which the host names a position in its
 // errors.
@@ -169,7 +170,8 @@ func (l *lowerer) doubtList(list *ast.Expr, format ast.Expr) {
 }
 
 // doubtKeyParts adds a doubt to a map key that is a struct or an array with empty interfaces
-// inside.
+// inside. If no doubt can be generated, it records the position, so that the host learns of a key
+// that it cannot examine.
 func (l *lowerer) doubtKeyParts(x *ast.Expr, key types.Type) {
 	if !hasEmptyPart(key) || len(l.declaredTypes()) == 0 {
 		return

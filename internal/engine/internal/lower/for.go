@@ -82,7 +82,7 @@ func (s *stmtLowerer) copyPerIteration(loop *ast.ForStmt, id *ast.Ident) {
 	inner := ident(id.Name, id.Pos())
 	// Rename the uses in the clause.
 	for _, part := range []ast.Node{loop.Init, loop.Cond, loop.Post} {
-		if part == nil || part == ast.Expr(nil) {
+		if part == nil || part == ast.Expr(nil) { // the clause lacks this part
 			continue
 		}
 		ast.Inspect(part, func(n ast.Node) bool {

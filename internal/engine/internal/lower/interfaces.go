@@ -179,7 +179,7 @@ func (l *lowerer) copyArguments(call *ast.CallExpr) {
 		l.tagKey(&call.Args[1], l.underlying(call.Args[0]))
 		return
 	}
-	// The callee is compiled code that must get its operands without tags.
+	// compiled is true if the callee is compiled code that must get its operands without tags.
 	compiled := sig.Params().At(0).Pkg() != l.pkg && !fun.IsBuiltin() && !l.keepsTags(call)
 	// In f(g()), the results of g become the arguments.
 	if len(call.Args) == 1 && !compiled && !fun.IsBuiltin() {
@@ -362,7 +362,7 @@ func (l *lowerer) converterFunc(from, to types.Type, unboxed bool) (name string,
 //
 // Yaegi would turn a nil value into a nil interface. But the methods of its wrapper read their
 // receiver from the wrapped variable at each call. So for nil, the function wraps another value and
-// then sets the variable to nil.
+// then sets the variable to nil. For a function type, it refuses nil instead.
 func wrapperSource(t types.Type, from, to string) string {
 	nonNil := ""
 	switch t.Underlying().(type) {

@@ -32,6 +32,8 @@ func (l *lowerer) guardConditions(root ast.Node) {
 		case *ast.ForStmt:
 			l.guardCondition(&n.Cond)
 		case *ast.SwitchStmt:
+			// In a switch without a tag, joinConditions has left at most one condition in each
+			// case.
 			for _, c := range n.Body.List {
 				if list := c.(*ast.CaseClause).List; n.Tag == nil && len(list) > 0 {
 					l.guardCondition(&list[0])

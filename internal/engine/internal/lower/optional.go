@@ -14,7 +14,8 @@ import (
 // In a standard interface, a value of the cell has only the methods of that interface. Some
 // compiled functions look for optional methods too, as io.Copy looks for WriteTo in its reader, and
 // give another result without them. This file lets the host refuse a cell in which that would
-// happen.
+// happen. To "doubt" an operand is to wrap it in a call that shows its value to the host, the
+// compiled side of the engine, which checks the value at run time.
 
 // optionalByMethod maps a method of an interface to the optional methods that compiled code can
 // look for in a value of that interface. For example, a reader may also have WriteTo.

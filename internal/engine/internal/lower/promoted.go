@@ -99,7 +99,7 @@ func withoutPointer(t types.Type) types.Type {
 
 // isForwarded reports whether forwarders declares a promoted method for t, or for the type that t
 // points to. A method of a standard type must mention no package except io, because yaegi may lack
-// it.
+// the other packages.
 func (l *lowerer) isForwarded(t types.Type, method *types.Selection) bool {
 	n, ok := withoutPointer(t).(*types.Named)
 	// A local type can declare no methods.

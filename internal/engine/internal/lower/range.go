@@ -49,7 +49,8 @@ func (s *stmtLowerer) rangeOver(loop *ast.RangeStmt, t types.Type) []ast.Stmt {
 		if u.Info()&types.IsInteger != 0 {
 			return s.rangeInt(loop, t)
 		}
-		if u.Info()&types.IsString != 0 && !isOmitted(loop.Key) { // only the positions can be wrong
+		// Yaegi gets only the positions in a string wrong, so a loop without a key can stay.
+		if u.Info()&types.IsString != 0 && !isOmitted(loop.Key) {
 			return s.rangeString(loop)
 		}
 	case *types.Signature:
@@ -250,7 +251,8 @@ func (s *stmtLowerer) arrayLenOnly(loop *ast.RangeStmt, t types.Type) (length in
 	return a.Len(), true
 }
 
-// isVarDereference reports whether an expression is *p for a variable p.
+// isVarDereference reports whether an expression is *p, where evaluating p itself has no side
+// effects, as for a variable or a field.
 func isVarDereference(x ast.Expr) bool {
 	p, ok := ast.Unparen(x).(*ast.StarExpr)
 	return ok && !gosrc.MayHaveEffects(p.X)

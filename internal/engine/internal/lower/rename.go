@@ -12,7 +12,8 @@ import (
 // file renames the local variables and types that would hide them. It also renames labels, because
 // yaegi confuses them with variables.
 
-// rename gives an identifier the name that its object has in lowered code.
+// rename gives an identifier the name that its object has in lowered code. It refuses a type with
+// the name true or false.
 func (l *lowerer) rename(id *ast.Ident) {
 	o := l.info.ObjectOf(id)
 	if o == nil || id.Name == "_" {

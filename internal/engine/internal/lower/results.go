@@ -36,7 +36,7 @@ func (l *lowerer) passesWrongly(results *types.Tuple, sig *types.Signature) bool
 }
 
 // separateArguments replaces f(g()) by func() R { a, b := g(); return f(a, b) }() where yaegi would
-// pass wrong values.
+// pass wrong values. It leaves the call as it is if f names a function of another package.
 func (l *lowerer) separateArguments(call *ast.CallExpr) {
 	sig, ok := l.underlying(call.Fun).(*types.Signature)
 	if !ok || len(call.Args) != 1 || !l.hasSeveralResults(call.Args[0]) || !l.info.Types[call.Fun].IsValue() {
@@ -156,7 +156,8 @@ func (s *stmtLowerer) separateResults(ret *ast.ReturnStmt) []ast.Stmt {
 }
 
 // separateValues replaces var a, b T = g() by c, d := g(); var a, b T = c, d, because yaegi would
-// ignore T. It returns the definitions.
+// ignore T. It also copies each of c and d into a variable of its own, as in e := c, which the
+// declaration then uses. It returns the definitions.
 func (s *stmtLowerer) separateValues(spec *ast.ValueSpec) []ast.Stmt {
 	definition := &ast.AssignStmt{TokPos: spec.Pos(), Tok: token.DEFINE, Rhs: spec.Values}
 	list := []ast.Stmt{definition}

@@ -171,7 +171,7 @@ func (s *stmtLowerer) returnStmt(ret *ast.ReturnStmt) []ast.Stmt {
 			continue
 		}
 		switch x := ast.Unparen(result).(type) {
-		case *ast.Ident:
+		case *ast.Ident: // yaegi cannot call a declared function that a call has returned
 			if f, ok := s.l.info.Uses[x].(*types.Func); ok {
 				ret.Results[i] = s.l.funcLiteralFor(x, f.Signature())
 			}

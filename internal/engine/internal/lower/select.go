@@ -70,6 +70,7 @@ func (s *stmtLowerer) selectCase(pre *[]ast.Stmt, comm ast.Stmt) (ch, value, ok 
 	ch = s.evaluateToTemp(pre, channel)
 	valueVar := s.l.newTemp(pos)
 	if send, isSend := comm.(*ast.SendStmt); isSend {
+		// Yaegi mishandles a variable that is declared directly from a receive, as in c <- <-d.
 		if receivesFromChan([]ast.Expr{send.Value}) {
 			send.Value = s.evaluateToTemp(pre, send.Value)
 		}

@@ -43,7 +43,7 @@ func (l *lowerer) writeEmbeddedFields(cur *astutil.Cursor, selector *ast.Selecto
 			return
 		}
 		field := s.Field(i)
-		if !field.Exported() && field.Pkg() != l.pkg {
+		if !field.Exported() && field.Pkg() != l.pkg { // the cell cannot name it, so the path ends
 			break
 		}
 		path = &ast.SelectorExpr{X: path, Sel: ident(l.nameOf(field), selector.Sel.Pos())}
@@ -191,7 +191,8 @@ func (l *lowerer) lowerMethodValue(cur *astutil.Cursor, selector *ast.SelectorEx
 // method value, because yaegi can count the receiver among its parameters.
 func (l *lowerer) bindCompiled(cur *astutil.Cursor, selector *ast.SelectorExpr, receiver ast.Expr, receiverType types.Type) {
 	named, ok := types.Unalias(withoutPointer(receiverType)).(*types.Named)
-	// If the method value takes the address of its receiver, there is nothing to copy.
+	// Only a receiver of another package's named type is bound here. And if the method value takes
+	// the address of its receiver, there is nothing to copy.
 	if !ok || named.Obj().Pkg() == l.pkg || l.addressedOperand(selector) != nil {
 		return
 	}

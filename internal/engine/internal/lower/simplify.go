@@ -21,6 +21,8 @@ import (
 //   - Yaegi misunderstands parentheses around the target of an assignment, and around a declared
 //     function.
 //   - Some names would hide those that generated code needs. simplify renames them.
+//
+// The helpers that simplify calls describe its further changes and checks.
 func (l *lowerer) simplify(n ast.Node) {
 	ast.Inspect(n, func(n ast.Node) bool {
 		if n != nil {

@@ -17,6 +17,10 @@ import (
 //
 // Where a value could reach such code with its tag, or an interface without one, the cell omits the
 // tags of its type, or of all types. The prologue of the cell tells the host about that.
+//
+// A box is the wrapper in which yaegi keeps a value with methods inside an interface. A doubt is a
+// call that shows the host an operand, so that the host can refuse the cell if it cannot tell the
+// operand's type.
 
 var anyType = types.NewInterfaceType(nil, nil)
 

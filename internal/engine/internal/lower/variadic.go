@@ -15,7 +15,8 @@ import (
 
 // lowerVariadic corrects the call of a variadic function. Without variadic arguments, yaegi gives a
 // method or a function value an empty list instead of nil. With "...", it does not convert the
-// other arguments to their parameters' types.
+// other arguments to their parameters' types. If the call names a function or method of another
+// package, the only correction is that nil... gets a type.
 func (l *lowerer) lowerVariadic(cur *astutil.Cursor, call *ast.CallExpr) {
 	sig, ok := l.underlying(call.Fun).(*types.Signature)
 	if !ok || !sig.Variadic() || l.info.Types[call.Fun].IsType() {
@@ -67,8 +68,8 @@ func (l *lowerer) hasSeveralResults(x ast.Expr) bool {
 	return ok
 }
 
-// convertArguments converts the first arguments of a call explicitly to interfaces and function
-// values.
+// convertArguments converts arguments explicitly to their parameters' types, if they enter an
+// interface or name a function. args has the arguments before the list.
 func (l *lowerer) convertArguments(args []ast.Expr, sig *types.Signature) {
 	for i, a := range args {
 		to, from := sig.Params().At(i).Type(), l.typeOf(a)

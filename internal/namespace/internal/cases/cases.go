@@ -4,7 +4,8 @@ package cases
 
 // Case is a sequence of cells. Want has an answer for each cell: the value of its last expression
 // as fmt.Sprint prints it, "" if the value does not matter, or "ERR:" and a part of the error
-// with which the cell fails.
+// with which the cell fails. Want also has refusals that only yaegi gives, so use Wants to get the
+// answer for an engine.
 type Case struct {
 	Name  string
 	Cells []string

@@ -1,8 +1,9 @@
 package cases
 
 // Members has cases for packages of which cells can use only a part, and for interfaces, errors,
-// results and channels. The answers follow from the rules of Go, and no program has printed them,
-// because a compiled program can use the complete packages and would print other answers.
+// results and channels. Each case has a name, its cells, and the answer of each cell. No compiled
+// program has printed the answers, because such a program can use the complete packages. They
+// follow from the rules of Go and the restrictions of cells.
 var Members = []Case{
 	{"os", []string{
 		"import (\"bufio\"; \"fmt\"; \"io\"; \"os\")",

@@ -33,7 +33,8 @@ func (o Offer) Amounts() resources.Amounts {
 	return a
 }
 
-// Check returns an error if an amount is beyond its limits, or if a name is invalid.
+// Check returns an error if an amount is beyond its limits, or if a name is invalid. It accepts 0
+// CPUs, which Machine.Complete replaces by the default.
 func (o Offer) Check() error {
 	if o.CPUs < 0 || o.CPUs > resources.MaxCPUs {
 		return fmt.Errorf("a worker can offer 1 to %d CPUs, not %d", resources.MaxCPUs, o.CPUs)
@@ -138,9 +139,10 @@ const (
 )
 
 const (
-	// slotReserve is the memory for the engines of one slot. One part in reserveShare of a
-	// machine's memory is left to its system and to the overhead of large heaps.
-	slotReserve  = 64 * resources.MiB
+	// slotReserve is the memory for the engines of one slot.
+	slotReserve = 64 * resources.MiB
+	// reserveShare divides a machine's memory: one such part is left to its system and to the
+	// overhead of large heaps.
 	reserveShare = 16
 )
 

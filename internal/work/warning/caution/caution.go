@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// The codes of cautions, which the table texts explains. Scripts read them, so they never change.
+// The codes of cautions, which the map "texts" explains. Scripts read them, so they never change.
 const (
 	Seen        = "seen"
 	Unique      = "unique"

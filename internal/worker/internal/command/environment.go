@@ -46,10 +46,10 @@ func (ex *execution) environment(folder *workdir.Folder) []string {
 	case ex.here == nil: // a private folder
 		env = append(env, ex.privateEnv...)
 		env = append(env, "PWD="+folder.Path(), "HOME="+ex.home)
-	case ex.ownsAllocation():
+	case ex.ownsAllocation(): // --here, in an allocation of Slurm that belongs to the job
 		env = append(env, ex.allocation.hereEnv...)
 		env = append(env, "PWD="+ex.here.Folder.Path)
-	default:
+	default: // --here: the command runs in the folder of its client
 		env = append(env, ex.hereEnv...)
 		env = addClientVariables(env, ex.here)
 	}
@@ -61,7 +61,7 @@ func (ex *execution) environment(folder *workdir.Folder) []string {
 		env = append(env, "FARM_JOB="+attempt.Assign.Job)
 	}
 	env = append(env, "FARM_CPUS="+strconv.Itoa(ex.cpus()))
-	if !ex.isBatchJob() {
+	if !ex.isBatchJob() { // a batch job must find the same environment as under sbatch
 		env = ex.addLibraryVariables(env)
 	}
 	if attempt.Grant.Memory > 0 {

@@ -259,6 +259,7 @@ func (ex *execution) execute(folder *workdir.Folder) error {
 	ex.Agent.Lock()
 	ex.tree = tree
 	ex.running[ex] = true
+	// The 0 is the CPU time of earlier attempts, which a new process does not have.
 	ex.attempt.Watch(watchedTree{tree}, output, 0)
 	if ex.discarded { // Discard came before the tree existed, so repeat it
 		ex.Discard()
@@ -295,6 +296,8 @@ func (ex *execution) execute(folder *workdir.Folder) error {
 	if err = cmp.Or(context.Cause(ex.ctx), err); err != nil {
 		return ex.explainStartError(err, folder)
 	}
+	// Find out whether a signal to all processes has ended the command, which can take a wait. An
+	// exceeded limit already explains the end, unless the witness has got such a signal too.
 	if exit.Exceeded == nil || witness.Signalled() {
 		err = ex.attempt.CheckSignals(ex.ctx, witness, endingOf(exit), time.Since(began))
 	}

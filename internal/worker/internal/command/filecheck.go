@@ -31,8 +31,8 @@ func (ex *execution) fileCheckContext() (context.Context, context.CancelFunc) {
 	return context.WithTimeoutCause(ex.ctx, limit, fail(timedOut))
 }
 
-// inspectHome finds the Python and R packages of the worker's user, and the data folders of that
-// user's nodes, which the sandbox must hide.
+// inspectHome finds the Python and R packages of the worker's user. It also finds the data folders
+// of that user's nodes, and makes the sandbox hide these folders.
 func (ex *execution) inspectHome() error {
 	task, home := ex.attempt.Assign, os.Getenv("HOME")
 	return ex.awaitFileCheck(func() error {
@@ -45,7 +45,7 @@ func (ex *execution) inspectHome() error {
 
 // hideNodes keeps the data of this user's nodes from the command.
 func (ex *execution) hideNodes(task *api.Assign) error {
-	if ex.cfg.Plain == nil {
+	if ex.cfg.Plain == nil { // commands run in the sandbox
 		nodes := ex.NodePaths(task)
 		ex.cfg.Commands.HideFound(nodes.Own, nodes.Others)
 	}

@@ -26,8 +26,8 @@ func inheritedGPUVariables(cfg Config) []string {
 	return append(inherited, gpuVariables...)
 }
 
-// visibleGPUs returns the devices of the attempt. In the allocation of its job, an attempt that
-// asks for none sees all, like a batch script.
+// visibleGPUs returns the devices of the attempt. In the Slurm allocation of its own job, an
+// attempt sees all devices, like a batch script, if it asks for none or has the whole allocation.
 func (ex *execution) visibleGPUs() []string {
 	devices := ex.attempt.Grant.Units[gpuResource]
 	if ex.ownsAllocation() && (len(devices) == 0 || ex.cfg.Whole) {

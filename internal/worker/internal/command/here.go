@@ -74,7 +74,9 @@ func (ex *execution) lockInput() error {
 		switch {
 		case err == nil:
 			return nil
-		case errors.Is(err, here.ErrSuperseded), errors.Is(err, here.ErrPosition): // the farm ignores the report of an old attempt
+		case errors.Is(err, here.ErrSuperseded), errors.Is(err, here.ErrPosition):
+			// ErrPosition is lasting: the job has too many inputs. After ErrSuperseded the failure
+			// does no harm, because the farm ignores the report of an old attempt.
 			return failAsInvalid(err)
 		case !isLocked:
 			return ex.unusableFolderError(err)
@@ -103,9 +105,12 @@ func closeAndClear(f **os.File) {
 }
 
 // startHere starts a command in the folder of its client. If the sandbox would keep it from
-// creating files there, a command of the worker's owner runs without the sandbox.
+// creating files there, a command that Config.Owner admits runs without the sandbox.
 func (ex *execution) startHere(cmd sandbox.Command) (*sandbox.Tree, error) {
-	defer closeAndClear(&ex.markerFile) // a worker that freezes must not keep the input from other workers
+	// The lock of the input lasts while any process has the marker file open. The worker hands the
+	// file over in cmd.Lock and closes its own copy, so that a worker that freezes does not keep the
+	// input from other workers.
+	defer closeAndClear(&ex.markerFile)
 	if err := ex.lockInput(); err != nil {
 		return nil, err
 	}

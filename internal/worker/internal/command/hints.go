@@ -14,9 +14,9 @@ import (
 	"farm/internal/worker/internal/workdir"
 )
 
-// This file explains failures that the folders of a run may have caused. The only trace of such a
-// cause is the message of the command, so these are guesses, and they change nothing but standard
-// error and the notice.
+// This file explains failures that the folders of a run, or the missing shell function "module",
+// may have caused. The only trace of such a cause is the message of the command, so these are
+// guesses, and they change nothing but standard error and the notice.
 
 // maxHintWords is the greatest number of words of the messages that are examined as paths.
 const maxHintWords = 200

@@ -42,8 +42,9 @@ func (e *Executor) relayWarnings(ctx context.Context) {
 	}
 }
 
-// warn signals the scripts or their steps, as Slurm does for a batch job. Without steps, it signals
-// the processes that have a handler.
+// warn signals the scripts or their steps, as Slurm does for a batch job. If the warning is for
+// steps and there are none, it signals the processes that have a handler. If warningStops is true,
+// the worker starts no further attempt, and a warning for steps reaches all processes except srun.
 func (e *Executor) warn(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, slurmTimeout)
 	defer cancel()

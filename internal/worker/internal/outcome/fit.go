@@ -42,7 +42,8 @@ func (l Limits) KeptOutput() int {
 }
 
 // Seal sets the ending of a report from failure, which is nil after a success, and the number of
-// inputs that are done. It then calls Fit, and returns its chunks.
+// inputs that are done. It then calls Fit, and returns its chunks. If Fit fails, the report loses
+// its outcome and its effects, and becomes a permanent failure.
 func (l Limits) Seal(report *api.Complete, assign *api.Assign, failure *Failure) []chunk.Chunk {
 	report.Done = DoneInputs(assign, report.Outcome, failure)
 	SetEnding(report, failure)
@@ -101,7 +102,8 @@ func (l Limits) Fit(report *api.Complete) (chunks []chunk.Chunk, err error) {
 }
 
 // fitShown shortens the form for people that accompanies a complete value. It removes that form if
-// the value would not fit otherwise. outputLimit is the size to which each output is cut.
+// the value would not fit otherwise, unless Exact, the value's encoding for clients in Go, is large
+// too. outputLimit is the size to which each output is cut.
 func fitShown(o *api.Outcome, outputLimit int) {
 	if len(o.ValueShown) > maxShownBytes {
 		o.ValueShown = append(clip(o.ValueShown, maxShownBytes-len("…")), "…"...)

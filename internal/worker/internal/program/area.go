@@ -22,6 +22,8 @@ func (c *exchange) moveToArea(parts [][]byte) [][]byte {
 	for _, part := range parts {
 		size += len(part)
 	}
+	// The next request overwrites the area, and the process copies only the arguments of methods
+	// out of it. So no other part of the decoded request may share memory with the frame.
 	if size < minAreaBytes || size > len(c.area) || !c.knowsArea || !c.request.HasOnlyArguments() {
 		return parts
 	}

@@ -20,7 +20,7 @@ func (x *execution) claimBudgetEntry(p *process) {
 	}
 	if p.budgetEntry == nil {
 		p.budgetEntry = x.Agent.Open(budgetedProcess{executor: x.Executor, process: p})
-		p.link.Admit = func(bytes int64) error { return p.budgetEntry.Receive(0, bytes) }
+		p.link.Admit = func(bytes int64) error { return p.budgetEntry.Receive(0 /* kept */, bytes) }
 	}
 	p.budgetEntry.Claim(x.attempt.Attempt, p.heldBytes)
 }

@@ -69,6 +69,7 @@ func (e *Executor) isCrowded() bool {
 			continue
 		}
 		count++
+		// Only the tracker may end the process of a working copy for its memory.
 		if !p.servesStoreIntervals() {
 			bytes += p.meter.IdlePrivate()
 		}
@@ -83,8 +84,9 @@ func (e *Executor) isCrowded() bool {
 //
 // That is usually the one that has waited longest. But a step calls its namespaces in turn, so the
 // next call needs exactly that process: with 101 namespaces and 100 places, every call would start
-// a process. If the oldest process has had a call within IdleTime, the process of a random small
-// namespace therefore leaves instead. The processes of working copies leave last.
+// a process. If the oldest process serves a small namespace and has had a call within IdleTime, the
+// process of a random small namespace therefore leaves instead. The processes of working copies
+// leave last.
 func (e *Executor) chooseVictim() *process {
 	i := slices.IndexFunc(e.idle, func(p *process) bool { return !p.inDeploymentSlot && !p.servesStoreIntervals() })
 	if i < 0 {

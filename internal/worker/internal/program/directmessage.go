@@ -23,7 +23,8 @@ func (x *execution) listDirectMessages() []protocol.DirectMessage {
 	return messages
 }
 
-// offerDirectMessages adds the direct messages to the request if its process can deliver them.
+// offerDirectMessages adds the direct messages to the request if its process can deliver them. A
+// request that only makes the process encode its working copy runs no method, and gets none.
 func (c *exchange) offerDirectMessages() {
 	c.attempt.FurtherBegun = 0
 	c.request.Method.Further = nil

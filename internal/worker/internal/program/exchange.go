@@ -115,6 +115,7 @@ func (c *exchange) roundTrip() (mustEnd bool, err error) {
 	if c.link.Begin(c.timeLimit()) != subprocess.NotInterrupted {
 		return true, os.ErrDeadlineExceeded
 	}
+	// Remember the group of the step, so that the next request can omit it.
 	c.places.Pass(c.request.Place)
 	written, err := c.link.WriteAll(c.moveToArea(parts))
 	if diedInPool := isWarm && written == 0 && errors.Is(err, syscall.EPIPE); diedInPool {
@@ -241,6 +242,7 @@ func (c *exchange) awaitReady() error {
 	c.canKeep = len(r.Rest()) > 0 && r.Bool()
 	c.knowsDirectMessages = len(r.Rest()) > 0 && r.Bool()
 	c.knowsArea = len(r.Rest()) > 0 && r.Bool()
+	// A program of an early release can rely on the worker to empty its TMPDIR between calls.
 	if !renewsTemp && !c.runsMain() {
 		emptied, err := expectsEmptiedTemp(c.process.executable.Path)
 		if err != nil {
@@ -317,7 +319,8 @@ func (c *exchange) takeResponse(body []byte) (mustEnd bool, err error) {
 	switch {
 	case err != nil:
 		return true, err
-	// The function main can only refuse, and has no other response.
+	// The function main can only refuse, and has no other response. Any other response must have
+	// the number of its request.
 	case resp.Refusal != "" && (c.runsMain() || resp.Number == c.requests):
 		return true, &abortError{failure: &outcome.Failure{Kind: outcome.Compile, Message: resp.Refusal, Advice: c.oldCodeAdvice(), Permanent: true}}
 	case c.runsMain(), resp.Number != c.requests,
@@ -350,6 +353,7 @@ func (c *exchange) takeResponse(body []byte) (mustEnd bool, err error) {
 	c.folderUnchanged = resp.Tidy && c.request.Folder != protocol.FolderForOneCall
 	c.hasGoroutines, c.ignoresStops = resp.Lingering, resp.IgnoresStops
 	if len(resp.Results) < requested {
+		// The response ends early. The first input without a result will submit its subtasks again.
 		c.subtasks.dropFrom(len(c.results.JSON))
 	}
 	// The request keeps the inputs without a result, for the next process.

@@ -209,8 +209,9 @@ func (x *execution) callAndReport() (attempts.Report, error) {
 	return x.buildReport(failure)
 }
 
-// keepProcess puts the process of an ended attempt into the pool. applied reports whether the
-// namespace has taken the report. The caller must hold the lock.
+// keepProcess puts the process of an ended attempt into the pool, or ends the process if it cannot
+// serve a later task. applied reports whether the namespace has taken the report. The caller must
+// hold the lock.
 func (x *execution) keepProcess(p *process, applied bool) {
 	if !x.joinWorkingCopy(p, applied) {
 		x.endProcess(p)
@@ -277,6 +278,8 @@ func (x *execution) callAll() (failure *outcome.Failure, err error) {
 			x.stage.requireNewProcesses()
 		case failure != nil || err != nil || !x.hasFurtherInputs() || x.yields():
 			return failure, err
+		// The next request of a stage can use the same process. In all other cases that get here,
+		// the remaining inputs need a new process.
 		case x.stage.keepsProcess() && x.process.death == nil:
 			continue
 		}
@@ -320,8 +323,9 @@ func (x *execution) callProcess() (failure *outcome.Failure, err error) {
 	return failure, err
 }
 
-// checkSignals is like runner.Attempt.CheckSignals, after an exchange whose failure can be nil. A
-// signal cannot disturb a program that ignores it, as all do unless they ask for it.
+// checkSignals returns an error if a signal from outside can have caused the outcome of an
+// exchange, as runner.Attempt.CheckSignals does. failure can be nil. A signal to stop cannot
+// disturb a program that ignores it, as all programs do unless they install a handler.
 func (x *execution) checkSignals(failure *outcome.Failure, ran time.Duration) error {
 	p := x.process
 	if p.killedFromOutside && x.attempt.InStoreInterval() { // checkLoss handles it, whoever has sent it

@@ -111,8 +111,8 @@ func (f *fields) checkSharing(r *receiver) *outcome.Failure {
 	return nil
 }
 
-// isConsistent reports whether each field has a variable, and whether the variables of each unit
-// name each other.
+// isConsistent reports whether each field has a variable, whether the variables of each unit name
+// each other, and whether the process has loaded all the fields that it lacked.
 func (f *fields) isConsistent(r *receiver) bool {
 	for name := range r.binding.Types {
 		unit := f.unitOf(name)
@@ -178,10 +178,11 @@ func (c *exchange) nextField() (announcement []byte, unit [][]byte, err error) {
 	item, large := call.items[key], call.large[key]
 	parts, size := []chunk.Chunk{{Bytes: item}}, len(item)
 	if large != nil {
-		c.recordRunning(false)
+		c.recordRunning(false) // a read that waits for its fields is not in the user's method
 		if err := c.fetchLacking(); err != nil {
 			return nil, nil, err
 		}
+		// Record why the process must load the variable, for a warning about slow loads.
 		c.attempt.Unload(warning.SlowChanged, key)
 		parts, size = large.Chunks(), large.Size()
 		// The process cannot ask for memory while it receives, so it gets the greatest overhead

@@ -81,12 +81,12 @@ func (c *exchange) cancelTimer(body []byte) error {
 // changeTimer gives the name of a timer to a subtask, or to none if the ID is empty.
 func (x *execution) changeTimer(name, id string) error {
 	if err := names.ID.Check("name of a timer", name); err != nil {
-		return &abortError{failure: outcome.FailureOf(outcome.Invalid, err, true)}
+		return &abortError{failure: outcome.FailureOf(outcome.Invalid, err, true /* permanent */)}
 	}
 	s := &x.subtasks
 	if len(s.timers) == namespace.MaxSubmissions {
 		err := fmt.Errorf("the method changes more than %d named timers, which is the limit", namespace.MaxSubmissions)
-		return &abortError{failure: outcome.FailureOf(outcome.Limit, err, true)}
+		return &abortError{failure: outcome.FailureOf(outcome.Limit, err, true /* permanent */)}
 	}
 	s.timers = append(s.timers, &api.TimerChange{Name: name, Task: id})
 	return nil

@@ -162,6 +162,8 @@ func (c *exchange) beginCall() {
 		c.request.Method.Object = r.number
 	}
 	call.findLacking(r)
+	// A struct that lacks stored fields must bind again for new code, so that checkLostFields runs.
+	// The binding of a read serves only other reads, because a read commits no declarations.
 	mustCheckFields := r.isPartial && c.attempt.Assign.HasNewCode
 	isBound := r.bound && (!r.boundByRead || c.attempt.IsRead()) && !mustCheckFields
 	c.request.Method.Current = isBound && r.declarations == call.declarations && len(call.lacking) == 0

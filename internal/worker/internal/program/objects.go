@@ -181,7 +181,8 @@ func (x *execution) takeShared() (p *process) {
 		p = r.process
 		x.idle = slices.DeleteFunc(x.idle, func(idle *process) bool { return idle == p })
 		x.objects.remove(r)
-	// A new process for a costly object ends the competition for the busy one.
+	// The process with the costly object is busy. The call gets a new process if x.idle has room for
+	// one more, so that the object no longer competes with others for a process.
 	case x.method.costly && len(x.idle) < x.receiverPlaces:
 		return nil
 	default:
@@ -234,7 +235,7 @@ func (x *execution) decideSharing(p *process) {
 	p.outgrown = false
 	p.firstNamespace = cmp.Or(p.firstNamespace, ns.Name)
 	x.objects.add(r, p)
-	if x.method.removes || r.namespace.Items == nil {
+	if x.method.removes || r.namespace.Items == nil { // the method or the worker has removed the namespace
 		x.objects.forget(r.namespace)
 	}
 	x.objects.trimTo(x.cfg.Limits.CacheBytes / cacheDivisor)

@@ -89,6 +89,7 @@ func (c *exchange) enterPhase(body []byte) error {
 		overhead = subprocess.NamespaceOverhead(held, overhead)
 		c.recordHeld(held)
 	case gcpace.Storing:
+		// Check the peak of the run first, because the higher limit for storing would hide it.
 		c.meter.CheckPeak(c.sizeLimit(max(c.peakOverhead, overhead)))
 		overhead = subprocess.StoringOverhead(overhead, c.memory, c.cfg.Limits.OverheadBytes)
 	}
@@ -122,5 +123,6 @@ func (x *execution) fitsNamespace(p *process) bool {
 	case p.measuresMemory:
 		return !p.isOversized(x.maxOverhead())
 	}
+	// A process that measures nothing keeps the least overhead with which it has started.
 	return p.namespaceOverhead == x.leastOverhead()
 }

@@ -13,6 +13,9 @@ import (
 
 // The pool is Executor.idle: the processes that wait for a task. A task can take only a process
 // with the same processKey. The caller of each function in this file must hold the agent's lock.
+//
+// A process runs functions, or the methods of one namespace, or it is shared: it then serves any
+// small namespace of its deployment.
 
 // Limits of the pool.
 const (
@@ -103,7 +106,7 @@ func (e *Executor) putIdle(p *process) {
 }
 
 // surplusProcess returns the process that must leave the pool because too many are like the newest
-// one, or nil.
+// one, or nil. Shared processes do not count.
 func (e *Executor) surplusProcess(newest *process) *process {
 	left := IdlePerSlot * e.cfg.Slots
 	if newest.receiver != nil {

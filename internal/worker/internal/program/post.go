@@ -29,12 +29,13 @@ func (x *execution) postsOf(task string) protocol.Posts {
 	if x.request.Job != "" {
 		most = taskopts.MaxSubmissions
 	}
+	// Only the first plainIDs subtasks are sure to have the prefix and their number as their ID.
 	prefix, plainIDs := taskopts.ChildPrefix(cmp.Or(x.attempt.Assign.SubtaskBase, task))
 	return protocol.Posts{Count: min(most, plainIDs, taskopts.MaxSubmissionBytes/size), IDPrefix: prefix}
 }
 
-// post handles protocol.FramePost. It makes all checks of send, because the worker does not trust
-// the process.
+// post handles protocol.FramePost. It checks the message as execution.send checks an ordinary one,
+// because the worker does not trust the process.
 func (x *execution) post(body []byte) error {
 	r := wire.NewReader(body)
 	t := subtask.Task{Namespace: r.String(), Call: r.String()}
@@ -53,6 +54,6 @@ func (x *execution) post(body []byte) error {
 	if r.Done() != nil {
 		return frame.ErrInvalid
 	}
-	_, err := x.acceptMessage(&t, nil)
+	_, err := x.acceptMessage(&t, nil /* options */)
 	return err
 }

@@ -52,9 +52,9 @@ func (x *execution) recordRunning(runs bool) {
 }
 
 // discardRead ends an abandoned read that is in the way of other work. That ends its process, with
-// all decoded objects. So a quick method may finish, and so may the loading: otherwise impatient
-// callers would never get an answer from an object that takes long to load. The caller must hold
-// the lock.
+// all decoded objects. So discardRead waits until the method has run for readGrace, unless the
+// executor closes or x.ctx ends. The time for loading does not count: otherwise impatient callers
+// would never get an answer from an object that takes long to load. The caller must hold the lock.
 func (x *execution) discardRead() {
 	since := x.method.runsSince.Load()
 	isSlow := since != nil && time.Since(*since) >= readGrace
@@ -70,7 +70,8 @@ func (x *execution) discardRead() {
 }
 
 // refuseWrite handles the frames that a read must not send. It reports whether the frame is one of
-// them. The method can go on, because the end of its process would make calls load again.
+// them. Only a checkpoint aborts the method. After the other frames the method goes on, because the
+// end of its process would make calls load again, and reportRead fails the read afterwards.
 func (c *exchange) refuseWrite(frameType byte, body []byte) (refused bool, err error) {
 	var act string
 	switch frameType {
@@ -149,7 +150,7 @@ func (x *execution) recordRead(r *receiver) {
 	case isSmall, !hasNamespace:
 		r.namespace = readCopy
 	}
-	if call.binds > 0 {
+	if call.binds > 0 { // the process has described its struct with FrameBind during this read
 		r.bound, r.boundByRead = true, true
 		r.declarations = call.declarations
 	}

@@ -20,7 +20,9 @@ import (
 const foreignOutput = "farm: goroutines of earlier calls were still running in this process, so some of this output may be theirs"
 
 // remains lists what the earlier tasks of a job, or the calls in other namespaces, may have left in
-// a process.
+// a process. hiddenTemp means that the process hides the temporary files of earlier calls, as only
+// programs of release 0.5 do, so a call can miss a cache there. otherObjects means that the process
+// has served other namespaces.
 type remains struct{ files, memory, goroutines, hiddenTemp, otherObjects bool }
 
 func (p *process) remains() remains {
@@ -43,6 +45,8 @@ func (x *execution) mayBlameRemains(before remains, failure *outcome.Failure, er
 	if x.ctx.Err() != nil {
 		return false
 	}
+	// If the worker has killed the process because of its folder, files of earlier tasks may have
+	// filled that folder.
 	if exceeded := x.process.folderError.Load(); exceeded != nil {
 		_, tooLarge := errors.AsType[*workdir.TaskError](*exceeded)
 		return tooLarge && before.files

@@ -84,7 +84,7 @@ func (u *slotUse) measure(resident int64) {
 }
 
 // prepareInSlots is Prepare for a call in the slots of its deployment. It returns nil if the call
-// must wait.
+// must wait. Assign.Pool names these slots, which all patterns of a service share.
 func (e *Executor) prepareInSlots(a *attempts.Attempt) agent.Execution {
 	deployment, method := a.Assign.Deployment, a.Work.Call
 	slots := e.deploymentSlots[a.Assign.Pool]
@@ -138,7 +138,7 @@ func (e *Executor) hasRoomForCall(name, method string, s *deploymentSlots) bool 
 }
 
 // takeSlot counts a starting call in the slots of its deployment. The call must already have its
-// process from the pool, if it gets one.
+// idle process, if it gets one.
 func (x *execution) takeSlot() {
 	s := x.slot.slots
 	if s == nil {
@@ -197,7 +197,7 @@ func (e *Executor) trimIdle() {
 }
 
 // reviewSlots runs at each tick. It records the memory and the processor time of the running calls,
-// forgets old peaks, and trims the pool.
+// forgets old peaks, trims the idle processes, and reports shortages.
 func (e *Executor) reviewSlots(now time.Time) {
 	for name, s := range e.deploymentSlots {
 		for _, x := range s.calls {

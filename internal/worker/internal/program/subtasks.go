@@ -53,10 +53,11 @@ type subtasks struct {
 	posted        [protocol.MaxPostArguments][]byte // the last argument of a post in each position
 	messageBindings
 
-	// After a further direct message has begun, the fields above count only for that direct
-	// message.
-	directMessage string        // its task; empty before
-	earlier       []*api.Submit // of the direct messages before it
+	// On the fast path, one attempt can run several direct messages in a row. The limits of
+	// subtasks apply to each message, so beginDirectMessage resets the fields above, except for
+	// messageBindings.
+	directMessage string        // task ID of the running message; empty for the first call
+	earlier       []*api.Submit // subtasks of the attempt's earlier calls
 }
 
 // all returns the subtasks of all direct messages.
@@ -109,8 +110,8 @@ func (x *execution) submit(body []byte) (string, error) {
 	return x.acceptSubtask(&description.Task, description.Envelope, int(input))
 }
 
-// send is like submit for a message. The body has the index of the input and a nested record with
-// the namespace, the call, the encoded arguments and any options.
+// send is like submit for a message. The body has the index of the input, which must be 0, and a
+// nested record with the namespace, the call, the encoded arguments and any options.
 func (x *execution) send(body []byte) (string, error) {
 	outer, s := wire.NewReader(body), &x.subtasks
 	input, r := outer.Uint(), wire.NewReader(outer.Bytes())
@@ -258,8 +259,9 @@ func (x *execution) checkSource(s *namespace.Submission) error {
 	return x.runCompileStep(func(ctx context.Context) error { return x.cfg.CheckSource(ctx, s) })
 }
 
-// runCompileStep runs a step of the compiler. The program waits meanwhile, so the time does not
-// count towards its timeout. All checks of an attempt share a limit of their own.
+// runCompileStep runs a step of the compiler, such as the check of a subtask's source. The program
+// waits meanwhile, so the time does not count towards its timeout. All such steps of an attempt
+// share a limit of their own.
 func (x *execution) runCompileStep(step func(context.Context) error) error {
 	limit, began := max(x.timeout, x.cfg.Limits.StartTimeout), time.Now()
 	ctx, cancel := context.WithTimeout(x.ctx, limit-x.subtasks.compileTime)

@@ -35,8 +35,9 @@ type workingCopyCall struct {
 	kept               bool // the method has succeeded, and the process has not encoded its changes
 }
 
-// takeStatefulProcess removes the process of the attempt's working copy from the pool. It returns
-// nil if that process has ended. The caller must hold the lock.
+// takeStatefulProcess removes the process of the attempt's working copy from the pool, and decides
+// whether that process encodes instead of running the call. It returns nil if the process has
+// ended. The caller must hold the lock.
 func (x *execution) takeStatefulProcess() *process {
 	call := x.method
 	call.hasStatefulProcess = true
@@ -62,9 +63,10 @@ func (x *execution) planKeeping() {
 	x.method.collects = x.method.mayKeep && x.Agent.MustCollect(x.attempt.Attempt)
 }
 
-// hasPlaceForStatefulProcess reports whether the pool has room for a further stateful process.
-// Its eviction from a full pool would cost all rounds since the last store. The tracker limits
-// their memory. The caller must hold the lock.
+// hasPlaceForStatefulProcess reports whether the pool has room for a further stateful process. The
+// eviction of such a process from a full pool would cost all rounds since the last store. The
+// tracker limits the memory of these processes. The process of a deployment never gets a place. The
+// caller must hold the lock.
 func (x *execution) hasPlaceForStatefulProcess() bool {
 	places := x.receiverPlaces // the places for processes with a namespace
 	if x.attempt.Namespace.IsLargeWorkingCopy() || x.Agent.HasRoomForStatefulProcess() {
@@ -120,6 +122,7 @@ func (c *exchange) planWorkingCopy() error {
 // told the process to keep them, the call begins again in another process.
 func (c *exchange) checkKeeping() error {
 	request, binding := c.request.Method, c.receiver.binding
+	// A process that is not current binds once before it loads the fields and runs the method.
 	precedesCall := !request.Current && c.method.binds == 1
 	declares := len(binding.Put)+len(binding.Delete)+len(binding.New) > 0
 	if request.Keep && precedesCall && declares {

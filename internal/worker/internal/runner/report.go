@@ -111,9 +111,10 @@ func Blame(err error) *outcome.Failure {
 // ReportError returns the report of an attempt that an error has ended. It replaces any earlier
 // result of Seal. The failure describes that error, and is nil if the task cannot be to blame.
 //
-// A lasting fault of the worker is reported at once. After another fault, ReportError first waits
-// for faultDelay or the end of ctx. After ErrSignalled it waits for the worker to stop instead, so
-// that the task does not come back. The report is then empty if the worker stops.
+// ReportError waits in two cases. After ErrSignalled, it waits for the worker to stop, so that the
+// task does not come back. After an unexpected fault of the worker that does not count as lasting,
+// it waits for faultDelay or the end of ctx. For any passing fault, the report is empty if the
+// worker is stopping.
 func (a *Attempt) ReportError(ctx context.Context, err error, failure *outcome.Failure) attempts.Report {
 	a.base.Budget.Release(a.Reserved)
 	a.Reserved = 0

@@ -112,6 +112,7 @@ func (a *Attempt) CheckSignals(ctx context.Context, witness Witness, ending Endi
 		return nil
 	}
 	a.holdDrain()
+	// The first phase ends when the worker begins to stop, so a stopping worker skips it.
 	if !stoppedBefore {
 		if err := awaitWitness(ctx, witness, wait, a.base.Agent.Stopping()); err != nil {
 			return err

@@ -18,7 +18,8 @@ import (
 const maxStepText = 256
 
 // RecordWhole adds a record of the attempt's process to the report, with the cause that the worker
-// knows. It must be called without the lock.
+// knows. It drops the records of a private namespace, which has no name, and those beyond
+// changes.MaxWholes. It must be called without the lock.
 func (a *Attempt) RecordWhole(whole changes.Whole) {
 	if whole.Namespace == "" {
 		whole.Namespace = a.Assign.Namespace

@@ -15,7 +15,8 @@ func (e workingCopyLostError) Error() string { return string(e) }
 // rounds.
 func WorkingCopyLost(cause string) error { return workingCopyLostError(cause) }
 
-// Causes of a loss that all executors share.
+// Causes of a loss that all executors share. A stateful process has changes of a working copy that
+// it has not encoded yet. The caller appends the error to StatefulProcessFailed.
 const (
 	StatefulProcessEnded    = "the process with the rounds since the last store has ended"
 	StatefulProcessOutgrown = "the rounds since the last store have outgrown the memory of their process"

@@ -104,7 +104,7 @@ func (m *Meter) Begin() {
 // AddAllocated adds bytes that the child has allocated for the attempt.
 func (m *Meter) AddAllocated(bytes int64) { m.allocated += bytes }
 
-// AllocatedBytes returns the sum of the calls of Allocated for the attempt.
+// AllocatedBytes returns the sum of the calls of AddAllocated for the attempt.
 func (m *Meter) AllocatedBytes() int64 { return m.allocated }
 
 // Resident estimates the resident memory of an idle child.
@@ -144,8 +144,8 @@ func (m *Meter) SizeLimit(asked, defaultMemory, overhead, kernelLimit int64) Siz
 	return Size{Resident: m.Fresh.Resident + defaultMemory + overhead, Mapped: m.Fresh.Mapped + kernelLimit}
 }
 
-// Tolerate raises the first limit of an attempt above the garbage that the child has not returned
-// yet.
+// Tolerate raises a limit above the garbage that the child has not returned yet. An attempt can get
+// several limits, and only the first one passes through Tolerate.
 func (m *Meter) Tolerate(limit Size) Size {
 	if m.Resident() > limit.Resident {
 		m.resetPeak(m.Resident())

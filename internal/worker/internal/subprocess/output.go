@@ -299,8 +299,8 @@ func (c *Capture) add(data []byte, limit int) {
 	}
 }
 
-// End returns the last bytes of the output, without the given number of bytes at its beginning. It
-// returns nil if there are none or they are unknown.
+// End returns up to endBytes last bytes of the output, but none of the output's first skip bytes.
+// It returns nil if there are no such bytes, or if removeStackTrace has dropped them.
 func (c *Capture) End(skip int) []byte {
 	n := int(min(c.Total-int64(skip), endBytes))
 	endIsUnknown := c.overflow == nil && c.Total > int64(len(c.Kept))
@@ -335,7 +335,8 @@ func (o *Output) flush(stream int) {
 	}
 }
 
-// SendPending sends the waiting output.
+// SendPending renews the budgets of both streams, and sends the waiting output, unless that can be
+// the beginning of a crash.
 func (o *Output) SendPending() {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -51,8 +51,8 @@ func NamespaceOverhead(held, maxOverhead int64) int64 {
 func Oversized(overhead, maxOverhead int64) bool { return maxOverhead < overhead/4 }
 
 // Outgrows reports whether a process holds more than the stored size of its namespace can explain.
-// Such a process of a working copy must encode, so that its greatest namespace overhead follows its
-// variables.
+// If such a process has a working copy, it must encode its variables, so that the stored size, and
+// with it MaxOverhead, catches up with them.
 func Outgrows(held, stored int64) bool {
 	return held >= minOverhead && gcpace.WithGarbage(held) > maxExpansion*stored
 }

@@ -12,7 +12,7 @@ import (
 // Machines have cleaners that remove old files, or all files, from their scratch disks. The folder
 // itself does not show whether a cleaner or the call has removed a file. So each folder has a mark:
 // an empty file beside it, which is at least as old as its files. The sandbox lets a call remove
-// neither the mark nor its two directories.
+// neither the mark nor the two directories of its folder, Path and Temp.
 
 // markSuffix ends the name of a mark.
 const markSuffix = ".mark"
@@ -26,7 +26,7 @@ func (f *Folder) Mark() error {
 	case f.mark == "": // the first use of the folder
 		f.mark = f.dir.newPath() + markSuffix
 	case vanished(f.mark, nil): // a cleaner has been here, so the mark is written again
-		f.swept = false // shared files can be missing too
+		f.swept = false // shared files can be missing too, so Prepare must sweep the folder
 	case f.shared != nil, f.keptTemp != nil:
 		return nil // files of earlier calls remain, and the mark must stay older than these
 	default:
@@ -39,7 +39,7 @@ func (f *Folder) Mark() error {
 }
 
 // dateMark makes the mark older than all placed files, so that a cleaner of old files removes it
-// first.
+// first. The times of the shared files and of the input files each take up one datedSpan.
 func (f *Folder) dateMark() error {
 	at := backdatedNow().Add(-2 * datedSpan)
 	return os.Chtimes(f.mark, at, at)

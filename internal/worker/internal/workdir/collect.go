@@ -103,11 +103,11 @@ type collector struct {
 	*Folder
 	ctx       context.Context
 	counted   *Created // if set, list only counts the files, and skips entries that Collect refuses
-	callEnded bool     // as in Collection
+	callEnded bool     // CollectOptions.Ended
 	outputs   []output
 	index     bundle.Index
 
-	skipsSpecial bool   // as in Collection
+	skipsSpecial bool   // CollectOptions.SkipsSpecial
 	skippedLink  string // the name of one link
 }
 

@@ -32,7 +32,7 @@ const bloatedBytes = 64 << 10
 type Folder struct {
 	dir         *Dir
 	path        string
-	mark        string // empty file whose loss reveals a cleaner; empty before Mark
+	mark        string // path of a file whose loss reveals a cleaner of the disk (see cleaner.go); "" before Mark
 	work, temp  stamp  // identity and mode of the two directories when they were new
 	swept       bool   // no process has had the folder since the last sweep
 	bloated     bool   // a directory has exceeded bloatedBytes, so the folder is not reused

@@ -66,9 +66,9 @@ func (f *Folder) reusableInTemp() map[string]*placedFile {
 	return keep
 }
 
-// CountHome adds the files below the folder of MakeHome that it has not counted before, except for
-// caches and settings. One of them replaces the example, because the user has no flag that would
-// keep a file in HOME.
+// CountHome adds to files.Count the files below the folder of MakeHome that are new or have changed
+// since its last call, except for caches and settings. One of these files replaces files.Example,
+// because the user has no flag that would keep a file in HOME.
 func (f *Folder) CountHome(ctx context.Context, files *Created) {
 	h := &f.home
 	if now, err := stampAt(unix.AT_FDCWD, h.path); err != nil || now == h.emptyStamp {
@@ -86,7 +86,8 @@ func (f *Folder) CountHome(ctx context.Context, files *Created) {
 	})
 }
 
-// walkHome visits the regular files below a folder, whose name with a slash is prefix.
+// walkHome visits the regular files below the folder base in dir. The name that visit gets is
+// prefix, followed by the path of the file within that folder.
 func walkHome(ctx context.Context, dir int, base, prefix string, depth int, visit func(name string, s stamp)) error {
 	folder, err := enterFolder(dir, base, permToRead)
 	if err != nil {

@@ -23,7 +23,8 @@ import (
 // of all for each slot.
 const maxCachedBundles = 64
 
-// sharedKeyOf identifies the files that a folder keeps from one call to the next. It is "" if there
+// sharedKeyOf identifies the files that a folder keeps from one call to the next: the shared
+// files of the job, and the common files, which all inputs of a stage inherit. It is "" if there
 // are none.
 func sharedKeyOf(shared *api.Manifest, common []mapjob.Files) string {
 	if len(common) == 0 {

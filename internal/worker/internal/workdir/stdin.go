@@ -78,14 +78,15 @@ func (s *Stdin) MoveTo(f *Folder) (_ *os.File, err error) {
 	return s.file, err
 }
 
-// Close makes the input empty again. After MoveTo, the file goes with its folder.
+// Close makes the input empty again, and removes its file. After MoveTo, the file stays until its
+// folder is removed.
 func (s *Stdin) Close() {
 	if s.file == nil {
 		return
 	}
 	_ = s.file.Close() // nobody needs its content
 	if !s.moved {
-		_ = os.Remove(s.file.Name()) // otherwise the next Open removes it
+		_ = os.Remove(s.file.Name()) // after an error, the next Open of the Dir removes the file
 	}
 	s.file = nil
 	s.moved = false

@@ -21,7 +21,7 @@ func chmodAt(dir int, name string, mode uint32) error {
 }
 
 // isVolatile reports whether a path is on tmpfs, where a process can change a mapped file without
-// changing its times.
+// changing its times. A path that cannot be examined counts as volatile too.
 func isVolatile(path string) bool {
 	var s unix.Statfs_t
 	return unix.Statfs(path, &s) != nil || s.Type == unix.TMPFS_MAGIC

@@ -101,7 +101,7 @@ func (f *Folder) CheckUse(deletedBytes func() int64) error {
 type watch struct {
 	*Folder
 	isCalm   func() bool
-	hidden   func() int64
+	hidden   func() int64 // the parameter deletedBytes of Watch and CheckUse
 	exceeded func(error)
 	stopped  atomic.Bool
 	checked  time.Time // when CheckUse has last looked

@@ -95,10 +95,10 @@ type Dir struct {
 	// volatile is true if the file system does not record writes to a mapped file in the file's
 	// times.
 	volatile   bool
-	spoolSpace [attempts.Lanes]*semaphore.Weighted
-	spools     atomic.Int64        // bundles that wait on the disk for their uploads
-	freeIdle   func()              // makes idle processes release their files; can be nil
-	writers    *semaphore.Weighted // held by the steps of WithSpace
+	spoolSpace [attempts.Lanes]*semaphore.Weighted // limits the bytes of spools, by the size class of the bundle
+	spools     atomic.Int64                        // bundles that wait on the disk for their uploads
+	freeIdle   func()                              // makes idle processes release their files; can be nil
+	writers    *semaphore.Weighted                 // held by the functions that WithSpace runs
 	lastSpace  sharedSpace
 	// Tests replace these functions to simulate a full disk.
 	space      func(path string) (space, error)
@@ -162,7 +162,7 @@ func (d *Dir) open() error {
 		d.cfg.Log.Warn("cannot remove the folders of an earlier worker", "path", path, "error", err)
 	}
 	// The names begin at a random number, because the processes of an earlier worker can still use
-	// the paths of their folders.
+	// the paths of their folders. The factor 30 leaves room to count before a seventh digit.
 	d.lastName.Store(minSixDigitName + rand.Int64N(30*minSixDigitName))
 	if err := makePrivate(d.folders); err != nil {
 		return err

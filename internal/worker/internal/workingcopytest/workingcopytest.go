@@ -221,7 +221,7 @@ func (l *leader) store() {
 	}
 	l.stores++
 	l.commit(report)
-	if l.rnd.IntN(3) == 0 {
+	if l.rnd.IntN(3) == 0 { // begin a new epoch, in which the worker loads the committed items
 		l.dropInterval()
 		return
 	}

@@ -50,7 +50,7 @@ func (p *Plan) listFiles(ctx context.Context) (*InputFiles, error) {
 	seen := map[chunk.Hash]bool{} // the bundles so far, by the names of their files
 	jsonBytes := 0
 	for {
-		input, err := inputs.Next(ctx, nil)
+		input, err := inputs.Next(ctx, nil /* timeout */)
 		if input == nil || err != nil {
 			return listed, err
 		}

@@ -167,8 +167,8 @@ func FitCall(ctx context.Context, program *payload.Program, work *api.Work) {
 	setFitted(work, fitted)
 }
 
-// setFitted gives a task its fitted inputs. It reports false if the task has no space for the
-// original inputs too.
+// setFitted gives a task its fitted inputs, and keeps the original inputs beside them. If both
+// together exceed MaxTaskBytes, it drops the original inputs and reports false.
 func setFitted(work *api.Work, fitted []json.RawMessage) (keepsOriginals bool) {
 	isUnchanged := slices.EqualFunc(work.Inputs, fitted, func(a []byte, b json.RawMessage) bool { return bytes.Equal(a, b) })
 	if isUnchanged {

@@ -5,8 +5,9 @@ import (
 	"sync"
 )
 
-// fittedInputs has converted inputs by their position. It is safe for concurrent use. It is not a
-// sync.Map, whose generic code Go would compile again in each package that imports tasks.
+// fittedInputs has, by position, the inputs that were converted to fit the parameters of the map's
+// function, such as "7" to 7. It is safe for concurrent use. It is not a sync.Map, whose generic
+// code Go would compile again in each package that imports tasks.
 type fittedInputs struct {
 	mu         sync.Mutex
 	byPosition map[uint64]json.RawMessage

@@ -194,6 +194,7 @@ func (p *Plan) checkTypes() error {
 	switch {
 	case len(jobs) == 0:
 		return nil
+	// Encode returns nil for a type that is too large.
 	case p.Program != nil && (inputs == nil || inputs.Encode() == nil):
 		return fmt.Errorf("farm does not know the parameters of %s, which it needs for a stage: get the Program from Client.Build", p.Spec.Call)
 	case inputs == nil || inputs.TakesNothing():

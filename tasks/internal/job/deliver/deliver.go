@@ -83,7 +83,7 @@ func Open(ctx context.Context, farm record.Farm, options Options, keepsFiles boo
 }
 
 // Run passes all results of a source to yield. more is false if yield has returned false. The
-// source is no longer in use when Run returns.
+// source is no longer in use when Run returns, and the destination of the files is closed.
 func (d *Delivery) Run(ctx context.Context, source Source, yield Yield) (more bool, err error) {
 	if d.dest != nil {
 		more, err = d.runWithFiles(ctx, source, yield)
@@ -105,12 +105,12 @@ func (d *Delivery) Run(ctx context.Context, source Source, yield Yield) (more bo
 
 // Close closes the destination of the files. Further calls do nothing.
 func (d *Delivery) Close() error {
-	dir := d.dest
-	if dir == nil {
+	dest := d.dest
+	if dest == nil {
 		return nil
 	}
 	d.dest = nil
-	return dir.Close()
+	return dest.Close()
 }
 
 // FilesOfTask writes the files of one finished task into a folder. keepsFiles is as for Open.
@@ -120,7 +120,7 @@ func FilesOfTask(ctx context.Context, farm record.Farm, t *api.Task, dir string,
 		return err
 	}
 	source := &singleResult{result: new(read.OfTask(t))}
-	_, err = d.runWithFiles(ctx, source, func(*read.Result, Files) bool { return true })
+	_, err = d.runWithFiles(ctx, source, func(*read.Result, Files) bool { return true }) // also closes d
 	return err
 }
 

@@ -136,7 +136,7 @@ func (s *saver) run(ctx context.Context, yield Yield) (more bool, err error) {
 
 // nextBatch returns the results whose files share a download with those of first. If the previous
 // download left no result behind, nextBatch waits for further ones until saveInterval has passed
-// since its start.
+// since its start. It does not wait if first has failed or has no files.
 func (s *saver) nextBatch(first read.Result) []read.Result {
 	if wait := time.Until(s.nextDownload); wait > 0 && first.Created != nil && first.Error == nil {
 		select {

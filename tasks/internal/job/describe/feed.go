@@ -95,7 +95,7 @@ func (f *Feed) full() bool {
 	return len(f.waiting) >= maxWaitingInputs || f.waitingBytes >= MaxChunkBytes
 }
 
-// Next returns the next input. It returns nil if the inputs have ended, or if the channel late,
+// Next returns the next input. It returns nil if the inputs have ended, or if the channel timeout,
 // which can be nil, fires first.
 func (f *Feed) Next(ctx context.Context, timeout <-chan time.Time) (json.RawMessage, error) {
 	if f.used == len(f.taken) {

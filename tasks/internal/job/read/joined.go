@@ -38,7 +38,8 @@ func (r *Reader) nextJoined(ctx context.Context) (more bool, err error) {
 	return true, nil
 }
 
-// listJoined waits for the end of the job, if tasks have joined it, and lists them.
+// listJoined waits for the end of the job, if tasks have joined it, and lists them. Without the
+// option AllJoined, it lists them only if some task of the job has failed.
 func (r *Reader) listJoined(ctx context.Context) error {
 	if r.options.ListJoined == nil {
 		return nil

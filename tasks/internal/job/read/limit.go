@@ -9,9 +9,9 @@ import (
 
 // Limit ends the results of a map where its job stops.
 //
-// The farm stops a job at its limit of failed inputs, and when its fold cannot begin. The client
-// counts the failures too, in the order of the inputs, so that its results end at the same input.
-// If the farm cannot keep the limit, that count is the only one, and the map cancels the job.
+// The farm stops a job at its limit of failed inputs, and when the task that begins its fold has
+// failed. The client counts the failures too, in the order of the inputs, so that its results end
+// at the same input. If the farm has not stopped the job there, the map cancels the job.
 type Limit struct {
 	StopAfter int // number of failed inputs at which the results end; not positive: none
 	HasFold   bool

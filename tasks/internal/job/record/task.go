@@ -84,8 +84,8 @@ func (f Farm) WaitTask(ctx context.Context, id string) (*api.Task, error) {
 }
 
 // Complete adds the whole result and output to a finished task. farm keeps the end of a long output
-// only for some minutes; after that, StdoutBytes shows how much is missing. An error means that the
-// large result could not be read.
+// only for some minutes; after that, StdoutBytes shows how much is missing. An error means that
+// memory is lacking, or that the large result could not be read.
 func (f Farm) Complete(ctx context.Context, t *api.Task) error {
 	if err := reserveResult(ctx, t); err != nil {
 		return err
@@ -133,7 +133,7 @@ func (f Farm) ReadResult(ctx context.Context, t *api.Task) error {
 		return nil
 	}
 	b, err := f.Conn.Download(ctx, t.LargeResult)
-	if errors.Is(err, chunk.ErrMismatch) {
+	if errors.Is(err, chunk.ErrMismatch) { // a chunk no longer exists
 		err = fmt.Errorf("%w: farm no longer keeps the task", conn.ErrNotFound)
 	}
 	var outcome api.Outcome

@@ -84,6 +84,7 @@ func (b *batcher) takeMissingInputs(ctx context.Context, inputs *describe.Feed) 
 
 // refuseExtraInputs returns ErrConflict if inputs remain although the job accepts no more tasks.
 func (b *batcher) refuseExtraInputs(ctx context.Context, inputs *describe.Feed) error {
+	// A job in the state "running" is sealed. Before that, its state is "open".
 	acceptsTasks := b.opened.State != "running" && b.opened.Finished == 0
 	if acceptsTasks {
 		return nil

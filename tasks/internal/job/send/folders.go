@@ -17,6 +17,10 @@ import (
 // A command such as "convert a.png out/a.jpg" expects the folder out, but it runs in an empty
 // private folder. So the worker creates each folder that the command line names and that the user's
 // output folder has.
+//
+// Other tools create their folder themselves, and refuse an existing one. A memo in the user's
+// cache (selfCreatedFolders) remembers these folders for later jobs, and the worker leaves them
+// out.
 
 // maxKnownFolders is the number of folders whose existence an outFolders remembers.
 const maxKnownFolders = 10_000

@@ -16,8 +16,8 @@ import (
 
 // Some tools need their output folder, and others create it and refuse an existing one. After the
 // first job, ResultOptions.OutDir has that folder in both cases. So the user's cache folder
-// remembers which folders a program has created itself. Without that memo a run gets the folder,
-// and its worker explains a failure.
+// remembers which folders a program has created itself. If that memo is lost, the command finds the
+// folder already created. If the command then fails, its worker explains why.
 
 // maxFolderMemos is the number of memos in the cache.
 const maxFolderMemos = 1024
@@ -75,8 +75,8 @@ func readSelfCreatedFolders(outDir, program string) *selfCreatedFolders {
 	}
 }
 
-// add records that the program runs without a folder. It writes at once, because a client can die
-// after the first files.
+// add records that a folder is missing at the start of the program, which must therefore create it.
+// add writes the memo at once, because a client can die after it has received the first files.
 func (o *selfCreatedFolders) add(name string) {
 	if o.path == "" || o.names[name] || len(o.names) >= maxKnownFolders {
 		return

@@ -36,11 +36,13 @@ func (s *fileSender) recordSent() {
 	sent.Record()
 }
 
-// compareGroup makes the calls of a group whose tasks exist. parcels are those of its inputs that
-// have files.
+// compareGroup submits a group of tasks that the job already has, so that the farm only compares
+// them. parcels are those of the group's inputs that have files.
 func (s *fileSender) compareGroup(ctx context.Context, parcels []*payload.Parcel) error {
 	ignore := func(int, *api.Reply) {}
 	err := s.farm.Payload.DoAll(ctx, s.calls, parcels, ignore)
+	// Only a job that keeps its created files can have overwritten its inputs. With Supplied, this
+	// process is a server, which must not look at its own files for a caller.
 	if !s.plan.Spec.KeepsFiles() || s.plan.Supplied != nil || !errors.Is(err, conn.ErrConflict) {
 		return err
 	}

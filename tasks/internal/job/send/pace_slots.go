@@ -52,7 +52,8 @@ func (p *pacer) followSlots(ctx context.Context) {
 		switch n, err := p.countSlots(ctx); {
 		case err == nil:
 			workers = n
-		case errors.Is(err, conn.ErrClosed): // other calls of the map report the errors
+		// After any other error, keep the old count. Other calls of the map report the errors.
+		case errors.Is(err, conn.ErrClosed):
 			return
 		}
 	}
@@ -71,7 +72,7 @@ func (p *pacer) largestBatch() int {
 	return describe.MaxChunk
 }
 
-// suitsTrials reports whether the map can use batches of more than describe.MaxChunk inputs. farm
-// divides such a batch if it is slow, and may then repeat a call. Calls with grants should not be
-// repeated without need.
+// suitsTrials reports whether the map can use trials, which are batches of more than
+// describe.MaxChunk inputs. farm divides such a batch if it is slow, and may then repeat a call.
+// Calls with grants should not be repeated without need.
 func (p *pacer) suitsTrials() bool { return p.fixedSize <= 0 && len(p.plan.Grants) == 0 }

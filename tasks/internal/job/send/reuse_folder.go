@@ -156,7 +156,7 @@ func (j *Job) LeaveFolder(ctx context.Context) {
 }
 
 // doubtAppending records a doubt if a new job with Reuse adds rows to a file that can have them
-// already.
+// already. A doubt is a warning for the user about a result.
 func (j *Job) doubtAppending(job record.Job) {
 	if j.finder == nil || j.opened.Total > 0 { // Total > 0: the map continues a job
 		return

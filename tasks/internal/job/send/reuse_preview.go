@@ -94,7 +94,7 @@ func (j *Job) jobsOfCommand(ctx context.Context) (map[string]record.Job, error) 
 }
 
 // reasonToRun returns why a submission cannot get the result of the last task with its input, or
-// "". job is the job of that task. The task can be nil.
+// "". last is that task, or nil if there is none, and job is its job.
 func reasonToRun(msg *api.Submit, last *api.Task, job record.Job) string {
 	switch {
 	case last == nil:

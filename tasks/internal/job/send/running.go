@@ -151,7 +151,7 @@ func (j *Job) hasSameInputs(ctx context.Context) (same bool, err error) {
 			return false, nil
 		}
 	}
-	if consumed == 0 {
+	if consumed == 0 { // the job has no task yet, so nothing shows that it does the same work
 		return false, nil
 	}
 	if j.opened.State == "open" { // the job has not received all inputs, so the map can have more

@@ -70,7 +70,8 @@ func forEach(ctx context.Context, streams *console.Streams, names []string, para
 }
 
 // ReportedFailures returns the error of a command that worked on several things and has reported
-// the failures. total is the number of these things.
+// the failures. total is the number of these things. If total is 1, or all failures are ErrSilent,
+// the result is the first failure itself.
 func ReportedFailures(total int, failed []error) error {
 	firstNotSilent := slices.IndexFunc(failed, func(err error) bool { return !errors.Is(err, ErrSilent) })
 	switch {

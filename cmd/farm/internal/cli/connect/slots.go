@@ -11,7 +11,7 @@ import "farm/internal/work/resources/offer"
 // unit, as far as there are CPUs. stated has the values of the user's flags.
 func ShareCPUs(stated offer.Offer) func(node, nodes int) int {
 	// Fill in what the user has left out. The second result, a number of slots, is not needed.
-	machine, _ := offer.Detect().Complete(stated, 0, offer.NodeReserve)
+	machine, _ := offer.Detect().Complete(stated, 0 /* slots */, offer.NodeReserve)
 	slotsForUnits := 1
 	for _, units := range machine.Units {
 		slotsForUnits = max(slotsForUnits, min(len(units), machine.CPUs))

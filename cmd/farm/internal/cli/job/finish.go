@@ -28,6 +28,7 @@ func (a *actions) submitMap(ctx context.Context, conn *connect.Connection, src w
 	bar.End()
 	if errors.Is(err, tasks.ErrStopped) { // the job has reached its limit of failures
 		a.io.Message(`the job took no further inputs; "farm job failures %s" lists the failed ones`, run.ID)
+		// Print the ID despite the error, unless the next command of a pipe would take it.
 		if !opts.json && !a.farm.IsFollowed() {
 			fmt.Fprintln(a.io.Out, run.ID)
 		}

@@ -86,7 +86,7 @@ func (a *actions) failureRow(failure *tasks.InputError) failureRow {
 }
 
 // printFailures prints the table. One failure can cancel thousands of inputs, which must not hide
-// that failure, so a terminal gets only their number.
+// that failure, so a terminal gets only the number of the cancelled inputs.
 func (a *actions) printFailures(failed, cancelled []failureRow) {
 	byPosition := func(x, y failureRow) int { return cmp.Compare(x.position, y.position) }
 	slices.SortStableFunc(failed, byPosition)

@@ -50,7 +50,7 @@ func (v limitValue) String() string {
 }
 
 // tellFewerSlots warns if the workers have too few slots for -j. total is the number of inputs, or
-// 0 if that is not known.
+// 0 if that is not known. It says nothing if workers of --slurm or --ssh are still to come.
 func (a *actions) tellFewerSlots(ctx context.Context, conn *connect.Connection, opts *jobOptions, total int64) {
 	if opts.Concurrency == 0 || opts.slurm.Used || len(a.expectedHosts()) > 0 {
 		return

@@ -151,7 +151,7 @@ func (a *actions) applyFindings(opts *mapOptions, findings []*api.Finding) error
 			}
 		case aboutJSON:
 			continue
-		case finding.Code == warning.ConcreteError:
+		case finding.Code == warning.ConcreteError: // only says which result counts as the error
 			a.io.Message("%s", finding.Message)
 		default:
 			a.io.Message("warning: %s", finding.Message)

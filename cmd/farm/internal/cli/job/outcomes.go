@@ -93,6 +93,7 @@ func (r *resultFile) tellFailedInput(outcome tasks.InputResult) {
 		r.io.Message("input %d was cancelled; its value is %s", failure.Position, shortenText(string(failure.Input)))
 	case isSkip(failure):
 		r.io.Message("%s was skipped: %s", describeFailed(failure), failure.Err.Message)
+	// A function that gets the results of earlier jobs may have no input of its own to show.
 	case r.getsProducts && string(failure.Input) == "null":
 		r.io.Message("%v", failure)
 	case r.getsProducts: // the function has got earlier results, and not this input

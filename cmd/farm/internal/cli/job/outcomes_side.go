@@ -52,7 +52,8 @@ func (r *resultFile) tellNotice(notice string) {
 }
 
 // reportSideEvents reports what accompanies an outcome: its standard error, notices and files. skip
-// is true if the outcome is not the result of an input, so the caller must not write it.
+// is true if the outcome is not the result of an input, so the caller must not write it. That is
+// the outcome of a joined task, or one whose err only sums up the conflicts of files.
 func (r *resultFile) reportSideEvents(outcome tasks.InputResult, err error) (skip bool) {
 	if err != nil {
 		return errors.Is(err, tasks.ErrFileConflict) // endError reports it

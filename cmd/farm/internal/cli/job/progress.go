@@ -58,6 +58,7 @@ func speedText(job *tasks.Job, left, done int64, elapsed time.Duration) string {
 		return view.WaitsText(job)
 	case job.Waiting.Tasks > 0 && job.Running == 0:
 		return "waiting (" + job.Waiting.Cause + ")"
+	// TimeFor is 0 if left is unknown, or if the rate allows no estimate of the remaining time.
 	case job.Rate > 0 && job.TimeFor(uint64(left)) > 0:
 		return console.PerSecond(job.Rate) + "  " + console.TimeLeft(left, job.Rate)
 	case len(job.Stragglers()) > 0 && left > 0:

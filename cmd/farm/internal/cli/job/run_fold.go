@@ -14,7 +14,8 @@ import (
 )
 
 // loadFold reads and checks the file of --fold-source. Without that flag, the namespace of the fold
-// must already have the function, which is checked once the farm is connected.
+// must already have the function, which is checked once the farm is connected, and the returned
+// source has only a name for messages.
 func (a *actions) loadFold(opts *runOptions) (work.Source, error) {
 	if opts.foldFile == "" {
 		if opts.FoldCall != "" {

@@ -60,6 +60,7 @@ func (a *actions) chooseInputs(opts *runOptions) error {
 		if _, err := opts.template.Expand(sample, 1); err != nil {
 			return templateError(err)
 		}
+		// With --id, the job may exist and must then keep its line; see checkSpellingAtFarm.
 		if err := opts.checkSpelling(sample); err != nil && opts.ID == "" {
 			return templateError(err)
 		}
@@ -115,7 +116,8 @@ func (a *actions) printLines(opts *runOptions, inputs iter.Seq2[json.RawMessage,
 
 // checkLine returns an error if the placeholders cannot be filled for an input, or if checkSpelling
 // refuses the line. With --id, it keeps the second kind of error in opts.spellingErr, because that
-// error counts only for a new job.
+// error counts only for a new job. At the first input of a shell line, checkLine also warns of
+// missing programs.
 func (a *actions) checkLine(opts *runOptions, position int64, input json.RawMessage) error {
 	if position == 0 && opts.Shell && !opts.getsProducts {
 		if shared, err := work.SharedFiles(opts.sharedFiles); err == nil {

@@ -63,7 +63,8 @@ func (a *actions) printStderr(result tasks.InputResult, tag bool) {
 	}
 }
 
-// writeOutput writes output of an input. With tag, each line begins with the input.
+// writeOutput writes output of an input. With tag, each line begins with the input, except for a
+// task that another task has submitted into the job (Joined), which has no input.
 func writeOutput(w io.Writer, r tasks.InputResult, data []byte, tag bool) error {
 	if tag && !r.Joined {
 		return writeTagged(w, r.Input, data)

@@ -93,7 +93,7 @@ func (h *History) rewrite() error {
 	return disk.ReplaceFile(h.path, []byte(strings.Join(h.lines, "\n")+"\n"))
 }
 
-// Add adds a line, unless it is blank, too long, or equal to the previous line.
+// Add adds a line, unless it is blank, too long, has a line break, or equals the previous line.
 func (h *History) Add(line string) {
 	line = strings.TrimRight(line, " \t")
 	if line == "" || len(line) > maxHistoryLine || strings.ContainsAny(line, "\r\n") {

@@ -92,6 +92,7 @@ func (a *actions) nodeCommand(verbs []*cli.Command) *cli.Command {
 		}, cmdline.OfferFlags(&opts.offer), allowFlags(&opts.Allow), opts.monitorFlags(), opts.pageFlags(), opts.levelFlags()),
 		Action: func(c *cli.Context) error {
 			a.io.Err = concealingWriter{a.io.Err}
+			// Without --data, an argument is taken for a mistyped verb.
 			if c.NArg() > 0 && !c.IsSet("data") {
 				return cmdline.UnknownVerb("node")(c)
 			}

@@ -10,8 +10,8 @@ import (
 	"farm/replica"
 )
 
-// checkNode is "farm node --check" for valid options. ignoredVars has the unknown environment
-// variables.
+// checkNode is "farm node --check" for valid options. ignoredVars has an error for each unknown
+// environment variable, and any such error fails the check.
 func (a *actions) checkNode(opts *nodeOptions, ignoredVars []error) error {
 	if err := errors.Join(append(ignoredVars, replica.Check(opts.Config))...); err != nil {
 		return a.reportSettingErrors(err)

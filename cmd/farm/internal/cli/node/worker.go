@@ -92,6 +92,7 @@ func (a *actions) workerCommand(verbs []*cli.Command) *cli.Command {
 		}, cmdline.OfferFlags(&opts.offer), allowFlags(&opts.allow), opts.lifeFlags(), opts.logFlags()),
 		Action: func(c *cli.Context) error {
 			a.io.Err = concealingWriter{a.io.Err}
+			// The command takes no arguments. Without --join, one counts as a mistyped verb.
 			if c.NArg() > 0 && !c.IsSet("join") {
 				return cmdline.UnknownVerb("worker")(c)
 			}

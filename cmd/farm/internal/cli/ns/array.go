@@ -24,8 +24,8 @@ func (a *actions) setArray(c *cli.Context, files *datafile.Reader, array *npy.Ar
 		if err != nil {
 			return err
 		}
-		// With --id, a namespace skips a repeated change, and refuses another value. sets collects
-		// these namespaces through the context of its method Gather.
+		// With --id, a namespace skips a repeated change, and refuses another value. SetArray
+		// reports these namespaces to sets, which it finds in the context that Gather returns.
 		sets := &warning.NamedSets{ID: c.String("id"), Variable: key}
 		err = group.WithID(sets.ID).SetArray(sets.Gather(ctx), key, array.Value)
 		return a.reportGroupSets(sets, err)

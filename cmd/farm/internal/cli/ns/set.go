@@ -123,6 +123,7 @@ func (a *actions) valueFromArgs(c *cli.Context, args []string) (*datafile.Value,
 	}
 	// Simple JSON goes to the farm as it is. Other JSON passes through the reader of files, which
 	// finds the field of an unusual key, and reports a null or a missing key that becomes 0.
+	// With --preview, only an unusual key needs the reader. Invalid UTF-8 always goes as it is.
 	mayLackValue := strings.Contains(text, "null") || strings.Contains(text, "{")
 	needsReader := unusualKey().MatchString(text) || (mayLackValue && !value.Preview)
 	if needsReader && utf8.ValidString(text) {

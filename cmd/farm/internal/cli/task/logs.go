@@ -93,7 +93,7 @@ func (a *actions) runLogs(ctx context.Context, conn *connect.Connection, id stri
 		if err := a.farm.ContinueJobOf(ctx, conn, id); err != nil {
 			return err
 		}
-		_, err := work.Follow(ctx, a.io, conn, id, true)
+		_, err := work.Follow(ctx, a.io, conn, id, true /* show */)
 		if err != nil {
 			work.ReportWorkContinues(ctx, a.io, "task "+id, "farm logs -f "+id)
 		}
@@ -129,7 +129,7 @@ func (a *actions) attemptLogs(ctx context.Context, conn *connect.Connection, id 
 func (a *actions) logsSoFar(ctx context.Context, conn *connect.Connection, id string) error {
 	ctx, cancel := context.WithTimeout(ctx, existingOutputWait)
 	defer cancel()
-	_, err := work.Follow(ctx, a.io, conn, id, true)
+	_, err := work.Follow(ctx, a.io, conn, id, true /* show */)
 	if errors.Is(err, context.DeadlineExceeded) {
 		a.io.Message("task %s has not finished; -f follows its output", id)
 		return nil

@@ -166,8 +166,9 @@ func (f *loopFolder) finishNamespace(ctx context.Context, loop *tasks.Loop, ns s
 	if lastPart != nil && lastPart.Discarded != "" && len(loop.RoundWarnings) == 0 {
 		work.TellDiscarded(f.io, lastPart.ID, lastPart.Discarded)
 	}
-	hasCreatedNone := loop.State == tasks.Succeeded && loop.FilesLostRound == 0
-	if dir != "" && (files > 0 || hasCreatedNone) {
+	// Zero files are reported only if the loop has succeeded and has lost no files.
+	isComplete := loop.State == tasks.Succeeded && loop.FilesLostRound == 0
+	if dir != "" && (files > 0 || isComplete) {
 		work.TellWritten(f.io, tasks.Transfers{SavedFiles: files, SavedBytes: bytes}, dir)
 	}
 	return nil

@@ -89,7 +89,7 @@ func (a *actions) submitTask(ctx context.Context, conn *connect.Connection, t ta
 		return submitted, nil
 	}
 	// If the client had to repeat its request, the existing task can be the one that this very
-	// command has created. Neither case applies to that task.
+	// command has created. That task matches neither case below, so the user gets no message.
 	switch {
 	case !existing.RanAt.IsZero(): // the task has expired, but its namespace remembers the success
 		a.io.Message("%s", warning.SkippedTask(t.ID, existing.RanAt))

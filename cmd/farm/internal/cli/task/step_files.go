@@ -34,7 +34,8 @@ func (s *stepOutput) saveFilesOfMessages(ctx context.Context, report *tasks.Step
 	kept := slices.DeleteFunc(slices.Clone(messages), func(m *tasks.Info) bool { return m.CreatedBytes == 0 })
 	switch {
 	case len(kept) == 0:
-		// Only then are empty folders worth a message; otherwise one namespace may write for all.
+		// Empty folders are worth a message only if no message has created files. Otherwise one
+		// namespace may have written the files for the whole group.
 		return s.reportEmptyFolders(ctx)
 	case s.options.outDir == "":
 		s.io.Message("the farm keeps the files that messages have created; to write them, repeat the command with --id %s --out-dir FOLDER", report.ID)

@@ -123,7 +123,9 @@ func (s *stepOutput) showTask(ctx context.Context, ns string, info *tasks.Info) 
 		s.lastParts[ns] = &tasks.Info{ID: info.ID, CreatedBytes: info.CreatedBytes, Discarded: info.Discarded, FilesGone: info.FilesGone}
 		return nil
 	}
-	if outDir != "" && createdNothing(info) { // a message can still create files here
+	// SaveFiles would report the empty folder now, but the messages of the step can still create
+	// files for it. So leave the part to reportEmptyFolders.
+	if outDir != "" && createdNothing(info) {
 		s.withoutFiles = append(s.withoutFiles, &tasks.Info{ID: info.ID, Namespace: ns})
 		return nil
 	}

@@ -93,6 +93,7 @@ func (o *submitOptions) flags() []cli.Flag {
 // exampleDate shows the form of dates in messages.
 const exampleDate = "2027-01-31T18:00:00+01:00"
 
+// setStart sets the start time of the task to a date. An empty text clears the start time.
 func (o *submitOptions) setStart(text string) (err error) {
 	if o.Task.At, err = time.Parse(time.RFC3339, text); err != nil && text != "" {
 		return errors.New("is not a time such as " + exampleDate)
@@ -100,7 +101,8 @@ func (o *submitOptions) setStart(text string) (err error) {
 	return nil
 }
 
-// setDeadline sets the deadline of the task to a date, or to a duration from now.
+// setDeadline sets the deadline of the task to a date, or to a duration from now. An empty text
+// clears the deadline.
 func (o *submitOptions) setDeadline(text string) (err error) {
 	t := &o.Task
 	t.Within, t.Deadline = 0, time.Time{}

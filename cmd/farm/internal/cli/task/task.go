@@ -222,6 +222,7 @@ func (a *actions) showTask(info *tasks.Info, process view.ProcessJSON, source st
 	for _, r := range info.Results {
 		line("result", string(r))
 	}
+	// With ResultGone, the task has succeeded, and Err only says that its result has expired.
 	if err := info.Err(); err != nil && !info.ResultGone {
 		line("error", err)
 	}
@@ -311,5 +312,6 @@ func (a *actions) showFinished(ctx context.Context, conn *connect.Connection, in
 	if err := work.SaveFiles(ctx, a.io, conn, info, outDir); err != nil || outDir != "" {
 		return err
 	}
+	// Only without --out-dir is it an error if a file or pipe has not got the exact output.
 	return out.Err()
 }

@@ -22,7 +22,7 @@ const maxFollowedPaths = 2048
 // warnOfAllocation warns of the mentioned variables whose values differ between jobs of sbatch, but
 // not between inputs. source names the command or script in the message.
 func (c *VariableCheck) warnOfAllocation(source string, mentioned []string) {
-	usesTaskID := slices.Contains(mentioned, "FARM_TASK") // which keeps the inputs apart
+	usesTaskID := slices.Contains(mentioned, "FARM_TASK")
 	for _, name := range mentioned {
 		var text string
 		switch _, isSent := c.surroundings.Env[name]; {
@@ -31,6 +31,7 @@ func (c *VariableCheck) warnOfAllocation(source string, mentioned []string) {
 		case name == "SLURM_ARRAY_TASK_ID":
 			text = "which farm does not set; give the command the number of its input, for example with --grid i=1..100 and {i}"
 		case usesTaskID, c.surroundings.OwnAllocation, c.surroundings.Here:
+			// FARM_TASK keeps the inputs apart, and so does an allocation for each input.
 			// With --here, the job prints its own warning of what inputs share.
 			continue
 		case name == "SLURM_JOB_ID", name == "SLURM_JOBID":

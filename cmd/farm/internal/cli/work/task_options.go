@@ -202,7 +202,7 @@ func (o *TaskOptions) checkKind(verb string) error {
 }
 
 // Build compiles the program of the task, if it has one. It warns if no worker can run a program or
-// a command.
+// a command. The call of a deployed method gets no such warning.
 func (o *TaskOptions) Build(ctx context.Context, streams *console.Streams, conn *connect.Connection) (err error) {
 	t := &o.Task
 	if err := CheckLocalFarm(ctx, conn, o.Kind()); err != nil {

@@ -76,7 +76,7 @@ func (f *file) resembles(old *file) bool {
 
 // hasSameOriginAs reports whether two files come from one notebook. It is stricter than resembles,
 // and wants both a shared ID and a shared text: unrelated notebooks can have equal texts, and
-// generated notebooks can have equal IDs.
+// generated notebooks can have equal IDs. If old has no texts, the ID is enough.
 func (f *file) hasSameOriginAs(old *file) bool {
 	return countShared(f.IDs, old.IDs) > 0 && (countShared(f.Sources, old.Sources) > 0 || len(old.Sources) == 0)
 }

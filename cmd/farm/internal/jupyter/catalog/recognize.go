@@ -47,6 +47,7 @@ func (c *Catalog) movedTo(idx *index, f *file) *entry {
 		}
 		origin = e
 	}
+	// A file at the same path has not moved, and an open notebook counts as still existing.
 	if origin == nil || origin.File.Path == f.Path || c.isOpen(origin) {
 		return nil
 	}

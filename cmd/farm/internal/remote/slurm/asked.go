@@ -51,7 +51,8 @@ func (o Options) timeLimit() (limit time.Duration) {
 	return (limit + time.Minute - 1).Truncate(time.Minute) // Slurm rounds up
 }
 
-// cpus returns the number of CPUs, or 0.
+// cpus returns the number of CPUs, or 0 if it is unknown: the options do not state it, or have a
+// further option that can raise it.
 func (o Options) cpus() int {
 	if !o.hasAny("--cpus-per-task", "-c") || o.hasAny("--mincpus", "--ntasks-per-node", "--ntasks-per-gpu") {
 		return 0

@@ -112,7 +112,8 @@ func (o Options) value(long, short string) (value string, ok bool) {
 	return "", false
 }
 
-// without returns the options without a long one that has a value.
+// without returns the options without the given long option and its value, which can follow an "="
+// or be the next word.
 func (o Options) without(long string) (rest Options) {
 	for i, word := range o {
 		isValue := i > 0 && o[i-1] == long
@@ -132,14 +133,14 @@ func (o Options) Hash() string {
 func (o Options) LeastCPUs() int {
 	number := func(long, short string) int {
 		text, _ := o.value(long, short)
-		n, _ := strconv.ParseUint(text, 10, countBits) // Slurm reports a wrong number
+		n, _ := strconv.ParseUint(text, 10, countBits) // salloc itself reports an invalid number
 		return max(int(n), 1)
 	}
 	return number("--cpus-per-task", "-c") * number("--ntasks", "-n")
 }
 
 // CanExclude reports whether farm can keep allocations from a node. It cannot if the user names the
-// nodes, or has them in a file.
+// nodes to use, or lists the excluded nodes in a file, whose path has a "/".
 func (o Options) CanExclude() bool {
 	excluded, _ := o.value("--exclude", "-x")
 	return !o.hasAny("--nodelist", "-w") && !strings.Contains(excluded, "/")

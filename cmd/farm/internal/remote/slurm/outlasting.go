@@ -76,6 +76,7 @@ func (l *Lengths) Judge(yield Yield, life Life) (err error) {
 	for _, attempt := range yield.cut {
 		l.cuts[attempt.task]++
 		used := l.cuts[attempt.task] + cutsBeforeCircling // allocations
+		// attempt.permitted is the task's --fail-after-losses.
 		mayRestart := attempt.permitted == tasks.NeverFail || used < attempt.permitted
 		if mayRestart || !life.isFilledBy(attempt.started, yield.ended) {
 			continue

@@ -84,8 +84,9 @@ func (p *Policy) Decide(c Count, now time.Time) Decision {
 // Accepted records that Slurm has queued an allocation.
 func (p *Policy) Accepted() { p.accepted = true }
 
-// Refused records an allocation that has never run. The first one ends the submissions. Later
-// refusals cost nothing and usually pass: the controller is busy, or the user has too many jobs.
+// Refused records an allocation that has never run. If Slurm has accepted no allocation yet, the
+// submissions end. Otherwise they only pause, because such a refusal costs nothing and usually
+// passes: the controller is busy, or the user has too many jobs.
 func (p *Policy) Refused(err error, now time.Time) {
 	if !p.accepted {
 		p.Stop(err)

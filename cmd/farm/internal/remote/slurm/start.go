@@ -88,7 +88,8 @@ func command(ctx context.Context, program string, args ...string) *exec.Cmd {
 
 // isWithheld reports whether an entry of the environment is hidden from Slurm's commands. That
 // applies to tokens, which Slurm could record, to the description of an allocation in which farm
-// itself runs, and to the user's defaults for srun, squeue and scancel.
+// itself runs, including its GPUs (as in CUDA_VISIBLE_DEVICES), and to the user's defaults for
+// srun, squeue and scancel.
 func isWithheld(entry string) bool {
 	name, _, _ := strings.Cut(entry, "=")
 	return isForSlurm(entry) || hasToken(entry) || strings.HasSuffix(name, "_VISIBLE_DEVICES")

@@ -33,9 +33,9 @@ type cutAttempt struct {
 	permitted int       // the task's --fail-after-losses
 }
 
-// Watch follows a worker until the channel is closed. The farm does not list the attempts that a
-// worker has returned, so Watch looks at the running ones, at growing intervals. If the farm does
-// not answer, the result is that of a worker that has done nothing.
+// Watch follows a worker until the channel ended is closed. The farm does not list the attempts
+// that a worker has returned, so Watch looks at the running ones, at growing intervals. If the farm
+// never answers, the result is that of a worker that has done nothing.
 func Watch(ctx context.Context, farm *tasks.Client, worker string, ended <-chan struct{}) Yield {
 	granted := time.Now()
 	var longRunning []*tasks.Info // from the newest list that had attempts older than leastWork

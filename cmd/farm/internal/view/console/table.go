@@ -134,7 +134,8 @@ func tableWidth(widths []int) int {
 }
 
 // omitColumns sets the widths of optional columns to 0 until the table leaves minReadableWidth for
-// the readable column. It begins with columns that have no values.
+// the readable column. It begins with columns that have no values, whose cells Row has set to "-".
+// If that makes enough room, it also narrows the readable column until the table fits.
 func (t *Table) omitColumns(widths []int, readable int) {
 	tooWide := func() bool {
 		spare := max(0, widths[readable]-minReadableWidth)

@@ -34,6 +34,7 @@ func Unclaimed(t testing.TB, n int) []string {
 			addrs[i] = fmt.Sprint("127.0.0.1:", base+i)
 		}
 		// The first port stays claimed and marks the block as taken. The others are only checked.
+		// Claim.Reserve returns an address that is in use, or "" on success.
 		var rest ports.Claim
 		if marker.Reserve(addrs[0]) == "" && rest.Reserve(addrs[1:]...) == "" {
 			rest.Release()

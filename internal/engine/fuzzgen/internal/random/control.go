@@ -103,7 +103,7 @@ func (g *generator) loopHead() loopHead {
 	case 1: // a counter and a second variable
 		t := g.anyType(1)
 		first := forHeader(g.expr(t, 1))
-		g.panicAllowed = false
+		g.panicAllowed = false // the post statement, which is generated next, must not panic
 		text := fmt.Sprintf("%[1]s, %[2]s := 0, %[3]s; %[1]s < 3; %[1]s, %[2]s = %[1]s+1, %[4]s", index, elem, first, forHeader(g.assignable(t, 1)))
 		return loopHead{text: text, vars: []variable{{name: index, typ: tInt}, {name: elem, typ: t}}}
 	case 2: // range over an integer

@@ -22,7 +22,8 @@ var (
 	blankLines = regexp.MustCompile(`\n[ \t;]*\n`)
 	// declaration matches the start of a declaration, or of a struct field such as "F12 int".
 	declaration = regexp.MustCompile(`^(func |type |var |[\w, ]+ := |[Ff]\d+ )`)
-	// limitCondition matches the conditions that end loops and keep values small.
+	// limitCondition matches the conditions that end loops and keep values small. A generated loop
+	// ends when turn() has used up the program's fuel, and a guard such as len(s) < 20 limits s.
 	limitCondition = regexp.MustCompile(`turn\(\)|\) < (20|100)\b`)
 )
 
@@ -63,6 +64,7 @@ func shrinkOnce(p Program, fails func(Program) bool, tried map[string]bool) (Pro
 		}
 		tried[key] = e.text == "" && declaration.MatchString(src[e.start:e.end])
 		smaller := blankLines.ReplaceAllString(src[:e.start]+e.text+src[e.end:], "\n")
+		// The edit must leave the function that runs the program.
 		if entryLine.MatchString(smaller) && fails(Program(smaller)) {
 			return Program(smaller), true
 		}

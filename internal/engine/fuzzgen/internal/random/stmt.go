@@ -8,7 +8,8 @@ import (
 
 // This file chooses statements, and generates those that declare or change variables. A method that
 // returns its statement as text needs writeGuarded, which adds the checks for nil and for bounds.
-// The other methods write their statements themselves.
+// The other methods write their statements themselves. The small number that is passed to expr,
+// assignable or typeWith limits the nesting of the generated expression or type.
 
 // stmt generates a random statement. A generator that occurs several times is more likely.
 func (g *generator) stmt() {
@@ -65,8 +66,8 @@ func (g *generator) addVar(name string, t *goType) {
 	g.line("_ = %s", name)
 }
 
-// canDefine reports whether a new variable can have a type. A namespace on yaegi stores no
-// functions.
+// canDefine reports whether a new variable can have a type. An outermost variable becomes one of
+// the namespace, and a namespace on yaegi stores no functions.
 func (g *generator) canDefine(t *goType) bool { return !g.outermost || !t.has(kFunc) }
 
 func (g *generator) defineVar() {

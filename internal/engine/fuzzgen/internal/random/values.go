@@ -78,7 +78,7 @@ func (g *generator) concreteValue(iface *goType, depth int) string {
 	}
 	t := g.declaredType(func(t *goType) bool { return t.receiver != noMethod })
 	switch {
-	case t == tInt: // no declared type has the method M
+	case t == tInt: // declaredType has found no type with the interface's method M; Pair has it
 		return g.expr(pairOf(tInt, tBool), depth-1)
 	case t.acceptsNil:
 		return g.expr(pointerTo(t), depth-1)
