@@ -129,6 +129,7 @@ func parseField(text string, low, high int, names []string) (set uint64, err err
 		if from > to {
 			return 0, fmt.Errorf("range %q ends before it begins", span)
 		}
+		step = min(step, high+1) // selects the same values, and cannot overflow
 		for v := from; v <= to; v += step {
 			set |= 1 << v
 		}
