@@ -45,11 +45,9 @@ func ShiftTimes(reply *api.Reply, shift int64) {
 			ts.move(&a.Assigned, &a.Started, &a.Ended)
 		}
 	case *api.Reply_Job:
-		ts.move(&result.Job.Created, &result.Job.Finished)
+		ts.moveJobs(result.Job)
 	case *api.Reply_Jobs:
-		for _, job := range result.Jobs.Jobs {
-			ts.move(&job.Created, &job.Finished)
-		}
+		ts.moveJobs(result.Jobs.Jobs...)
 	case *api.Reply_Schedule:
 		ts.move(&result.Schedule.Created)
 	case *api.Reply_Schedules:
@@ -57,14 +55,9 @@ func ShiftTimes(reply *api.Reply, shift int64) {
 			ts.move(&s.Created)
 		}
 	case *api.Reply_Deployment:
-		ts.move(&result.Deployment.Created)
-		for _, d := range result.Deployment.Earlier {
-			ts.move(&d.Created)
-		}
+		ts.moveDeployments(result.Deployment)
 	case *api.Reply_Deployments:
-		for _, d := range result.Deployments.Deployments {
-			ts.move(&d.Created)
-		}
+		ts.moveDeployments(result.Deployments.Deployments...)
 	case *api.Reply_Namespace:
 		ts.move(&result.Namespace.Created, &result.Namespace.Changed)
 	case *api.Reply_Namespaces:
@@ -106,6 +99,20 @@ func deadlineText(t int64) string {
 func (ts timeShift) moveTasks(list []*api.Task) {
 	for _, task := range list {
 		ts.moveTask(task)
+	}
+}
+
+func (ts timeShift) moveJobs(list ...*api.Job) {
+	for _, job := range list {
+		ts.move(&job.Created, &job.Finished)
+		ts.moveJobs(job.Stages...)
+	}
+}
+
+func (ts timeShift) moveDeployments(list ...*api.Deployment) {
+	for _, d := range list {
+		ts.move(&d.Created)
+		ts.moveDeployments(d.Earlier...)
 	}
 }
 

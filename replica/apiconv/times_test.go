@@ -64,7 +64,7 @@ func TestShiftTimes(t *testing.T) {
 }
 
 // fill sets all signed numbers of a message and of the messages in it. In a oneof, it sets only
-// the field only.
+// the field only. A list of the message's own type stays empty if it is the field only.
 func fill(m protoreflect.Message, only protoreflect.FieldDescriptor, value int64) {
 	fields := m.Descriptor().Fields()
 	for i := range fields.Len() {
@@ -72,7 +72,9 @@ func fill(m protoreflect.Message, only protoreflect.FieldDescriptor, value int64
 		switch o := f.ContainingOneof(); {
 		case o != nil && !o.IsSynthetic() && f != only:
 		case f.IsMap():
-		case f.Message() == m.Descriptor(): // Deployment.earlier would never end
+		case f.Message() == m.Descriptor() && f == only: // Job.stages would never end
+		case f.Message() == m.Descriptor() && f.IsList():
+			fill(m.Mutable(f).List().AppendMutable().Message(), f, value)
 		case f.Kind() == protoreflect.MessageKind && f.IsList():
 			fill(m.Mutable(f).List().AppendMutable().Message(), nil, value)
 		case f.Kind() == protoreflect.MessageKind:
