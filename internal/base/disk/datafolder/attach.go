@@ -96,7 +96,7 @@ func Lock(path string, mode disk.LockMode) (*os.File, error) {
 }
 
 // Unlock releases a lock. Closing the file cannot lose data, because nothing was written.
-func Unlock(f *os.File) { _ = f.Close() }
+func Unlock(f *os.File) { _ = disk.ReleaseLock(f) }
 
 // WaitLock is like Lock, but waits for the lock until ctx ends.
 func WaitLock(ctx context.Context, path string, mode disk.LockMode) (*os.File, error) {
