@@ -254,7 +254,7 @@ func (cc *checkedCell) calledFunc(x ast.Expr) string {
 func (cc *checkedCell) lockedVar(x ast.Expr) *ast.Ident {
 	switch cc.calledFunc(x) {
 	case "(*sync.Mutex).Lock", "(*sync.RWMutex).Lock", "(*sync.RWMutex).RLock":
-		id, ok := x.(*ast.CallExpr).Fun.(*ast.SelectorExpr).X.(*ast.Ident)
+		id, ok := ast.Unparen(x).(*ast.CallExpr).Fun.(*ast.SelectorExpr).X.(*ast.Ident)
 		if ok && cc.isNamespaceVar(id) {
 			return id
 		}

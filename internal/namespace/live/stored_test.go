@@ -166,6 +166,8 @@ func TestUnkeepableBeforeTheCellRuns(t *testing.T) {
 		{"import \"text/template\"\nvar x any = template.New(\"a\")", "3:5: x cannot be kept: it is a *template.Template, whose state is private" + any},
 		{"import \"time\"\ntick := time.NewTicker(1)", "3:1: tick cannot be kept: it is a *time.Ticker, whose state is private" + any},
 		{"import \"sync\"\nvar mu sync.Mutex\nmu.Lock()", "4:1: mu cannot be kept: it is a locked mutex: unlock it before the cell ends"},
+		{"import \"sync\"\nvar mu sync.Mutex\n(mu.Lock())", "4:2: mu cannot be kept: it is a locked mutex: unlock it before the cell ends"},
+		{"import \"sync\"\nvar mu sync.Mutex\n(mu.Lock())\n(mu.Unlock())", ""},
 		{"import \"sync\"\nvar mu sync.Mutex\nmu.Lock()\nmu.Unlock()", ""},
 		{"import \"sync\"\nvar mu sync.Mutex\nmu.Lock()\ndefer mu.Unlock()", ""},
 		{"type N struct { C chan int; V int }\nn := N{V: 1}\nn.C = make(chan int)", "4:1: n.C cannot be kept: it is a channel" + any},
