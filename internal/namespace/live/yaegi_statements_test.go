@@ -80,3 +80,12 @@ func TestRecoverInFunctionValueIsRefusedAtAPanic(t *testing.T) {
 		t.Errorf("got %v, want a refusal", err)
 	}
 }
+
+func TestMinOfSeveralResultsIsRefused(t *testing.T) {
+	l := newOn(t, "yaegi", LoadOptions{})
+	defer l.Close()
+	_, err := run(t, l, "func two() (int, int) { return 2, 1 }\nmin(two())")
+	if e, ok := errors.AsType[*ns.NotAllowedError](err); !ok || e.What != "min with the results of a call as arguments" {
+		t.Errorf("got %v, want a refusal", err)
+	}
+}

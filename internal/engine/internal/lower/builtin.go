@@ -19,6 +19,7 @@ import (
 func (l *lowerer) lowerBuiltin(cur *astutil.Cursor, call *ast.CallExpr, name string) {
 	switch name {
 	case "min", "max":
+		l.refuseTupleArgs(call, name)
 		l.lowerMinMax(cur, call, name)
 	case "append":
 		l.lowerAppend(cur, call)
