@@ -70,6 +70,14 @@ func (l *lowerer) lowerPackageCall(call *ast.CallExpr, sel *ast.SelectorExpr) {
 	}
 }
 
+// needsEachArgument reports whether lowerPackageCall examines or replaces single arguments of a
+// compiled function.
+func needsEachArgument(f *types.Func) bool {
+	fullName := f.Pkg().Path() + "." + gosrc.MemberName(f)
+	_, isReflected := reflectedArgIndex[fullName]
+	return isReflected || f.Pkg().Path() == "errors" || fullName == "reflect.DeepEqual"
+}
+
 // checkFarmCall examines the operands of a function of package farm. Such a function can fill the
 // interfaces behind a pointer with values that have no tags.
 func (l *lowerer) checkFarmCall(call *ast.CallExpr, fullName string) {

@@ -45,10 +45,11 @@ func (l *lowerer) separateArguments(call *ast.CallExpr) {
 	results := l.typeOf(call.Args[0]).(*types.Tuple)
 	// The results leave the variadic parameter without arguments, so it must become nil.
 	missesNil := sig.Variadic() && results.Len() == sig.Params().Len()-1
+	mustSeparate := missesNil || l.passesWrongly(results, sig)
 	if f := l.namedFunc(call.Fun); f != nil && f.Pkg() != l.pkg {
-		return
+		mustSeparate = needsEachArgument(f)
 	}
-	if !missesNil && !l.passesWrongly(results, sig) {
+	if !mustSeparate {
 		return
 	}
 	// A copy of the call moves into the literal, and the original node calls the literal.
