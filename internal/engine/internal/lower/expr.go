@@ -128,8 +128,6 @@ func (l *lowerer) lowerCall(cur *astutil.Cursor, call *ast.CallExpr) {
 		if b, ok := l.info.Uses[sel.Sel].(*types.Builtin); ok { // constant results have already been replaced by literals
 			l.refuse(call.Pos(), "unsafe."+b.Name()+" of this type", "its value is not a constant")
 		}
-	}
-	if sel, ok := call.Fun.(*ast.SelectorExpr); ok {
 		l.lowerPackageCall(call, sel)
 	}
 }

@@ -14,7 +14,7 @@ import (
 
 // printerOf reports whether a call names a formatting function, and where its arguments are.
 func (l *lowerer) printerOf(call *ast.CallExpr) (printer printerArgs, ok bool) {
-	sel, ok := call.Fun.(*ast.SelectorExpr)
+	sel, ok := ast.Unparen(call.Fun).(*ast.SelectorExpr)
 	if !ok {
 		return printer, false
 	}

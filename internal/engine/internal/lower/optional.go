@@ -176,7 +176,7 @@ func (l *lowerer) lowerScanners(call *ast.CallExpr, f *types.Func) {
 		isList := call.Ellipsis.IsValid() && i == len(call.Args)-1
 		switch {
 		case isList || isEmptyInterface(t) || l.hasSeveralResults(a):
-			l.doubtDeclared(call.Fun.(*ast.SelectorExpr), []string{"Scan"}, isScanner)
+			l.doubtDeclared(ast.Unparen(call.Fun).(*ast.SelectorExpr), []string{"Scan"}, isScanner)
 		case i > 0 && isScanner(t): // argument 0 is the input
 			call.Args[i], _ = l.toStandardInterface(a, t, scanner)
 		}
