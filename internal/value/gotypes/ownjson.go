@@ -10,14 +10,14 @@ import (
 // ReadsJSON reports whether encoding/json would call a method to write or read a Go value. Methods
 // of the standard library do not count.
 func ReadsJSON(v any) bool {
-	s := jsonMethodSearch{holdsInterfaces: map[reflect.Type]bool{}, seen: map[visitedRef]bool{}}
+	s := jsonMethodSearch{holdsInterfaces: map[reflect.Type]bool{}, seen: map[visitedRef]int{}}
 	return v != nil && s.searchValue(reflect.ValueOf(v), 0)
 }
 
 // jsonMethodSearch searches a value for types with JSON methods.
 type jsonMethodSearch struct {
 	holdsInterfaces map[reflect.Type]bool // for each visited type, whether its values can contain interfaces
-	seen            map[visitedRef]bool
+	seen            map[visitedRef]int
 }
 
 // visitedRef identifies a pointer, slice or map that a search has followed.
@@ -39,16 +39,14 @@ func (s *jsonMethodSearch) searchValue(v reflect.Value, depth int) bool {
 	switch v.Kind() {
 	case reflect.Interface:
 		return !v.IsNil() && s.searchValue(v.Elem(), depth+1)
-	case reflect.Pointer, reflect.Map, reflect.Slice:
-		ref := visitedRef{addr: v.Pointer(), typ: t}
-		if v.IsNil() || s.seen[ref] {
+	case reflect.Pointer:
+		return !v.IsNil() && isFirstVisit(s.seen, v, 1) && s.searchValue(v.Elem(), depth+1)
+	case reflect.Map, reflect.Slice:
+		if !isFirstVisit(s.seen, v, v.Len()) {
 			return false
 		}
-		s.seen[ref] = true
 	}
 	switch v.Kind() {
-	case reflect.Pointer:
-		return s.searchValue(v.Elem(), depth+1)
 	case reflect.Slice, reflect.Array:
 		for i := range v.Len() {
 			if s.searchValue(v.Index(i), depth+1) {

@@ -133,3 +133,22 @@ func TestFormsMixOnlyToSaveAField(t *testing.T) {
 		}
 	}
 }
+
+// A slice has the address of its own beginning, but more elements.
+func TestSearchesPassTheBeginningOfASlice(t *testing.T) {
+	type order = struct{ Cents int }
+	orders := []order{{1}, {2}}
+	sent, arrived := reflect.ValueOf([][]order{orders[:1], orders}), reflect.ValueOf([][]order{{{1}}, {{1}, {0}}})
+	search := lossSearch{seen: map[visitedRef]int{}}
+	if !search.losesField(codec.PlanOfReflect(sent.Type()), sent, arrived) {
+		t.Error("losesField misses the field of the last element")
+	}
+	values := []any{1, ownText(0)}
+	if !ReadsJSON([][]any{values[:1], values}) {
+		t.Error("ReadsJSON misses the method of the last element")
+	}
+}
+
+type ownText int
+
+func (ownText) MarshalJSON() ([]byte, error) { return []byte(`"own"`), nil }

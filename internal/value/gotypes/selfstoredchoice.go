@@ -72,7 +72,7 @@ func encodeByFields(v reflect.Value) ([]byte, error) {
 	byMethods, refusal := Exact.encode(v, Exact.sentPlan)
 	arrived := reflect.New(v.Type()).Elem()
 	isReadable := refusal == nil && Exact.Decode(codec.Codec{}, byMethods, 0, codec.Root{Value: arrived}) == nil
-	search := lossSearch{chosen: chosen, seen: map[visitedRef]bool{}}
+	search := lossSearch{chosen: chosen, seen: map[visitedRef]int{}}
 	if isReadable && !search.losesField(sent, v, arrived) {
 		return byMethods, nil
 	}
@@ -118,7 +118,7 @@ func encodeMostByFields(v reflect.Value) (data []byte, chosen []reflect.Type, er
 // lossSearch compares a value with what its MarshalBinary methods deliver.
 type lossSearch struct {
 	chosen []reflect.Type // could travel by their fields instead
-	seen   map[visitedRef]bool
+	seen   map[visitedRef]int
 }
 
 // losesField reports whether a filled field arrives as zero. Other differences are no proof of a
@@ -130,16 +130,14 @@ func (s lossSearch) losesField(pl *codec.Plan, sent, arrived reflect.Value) bool
 	switch pl.Kind {
 	case codec.Struct:
 		return !codec.IsLibrary(pl.Pkg) && s.losesFieldOfStruct(pl, sent, arrived)
-	case codec.Pointer, codec.Slice, codec.Map:
-		ref := visitedRef{addr: sent.Pointer(), typ: pl.Type}
-		if sent.IsNil() || s.seen[ref] {
+	case codec.Pointer:
+		return !sent.IsNil() && isFirstVisit(s.seen, sent, 1) && s.losesField(pl.Elem, sent.Elem(), arrived.Elem())
+	case codec.Slice, codec.Map:
+		if !isFirstVisit(s.seen, sent, sent.Len()) {
 			return false
 		}
-		s.seen[ref] = true
 	}
 	switch pl.Kind {
-	case codec.Pointer:
-		return s.losesField(pl.Elem, sent.Elem(), arrived.Elem())
 	case codec.Slice, codec.Array:
 		for i := range min(sent.Len(), arrived.Len()) {
 			if s.losesField(pl.Elem, sent.Index(i), arrived.Index(i)) {
