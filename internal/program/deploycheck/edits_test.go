@@ -52,6 +52,15 @@ func TestSpareTypesOnlyGetAWarning(t *testing.T) {
 		wantTexts(t, name, deploy(t, h...).Refusals, "Cart.Meta.(")
 	}
 	wantTexts(t, "unchanged", deploy(t, unmarked, spare).Warnings)
+
+	nested := func(number schema.Kind) *schema.Description {
+		d := withHeld("money.state", number, schema.Spare)
+		d.Structs[0].Nested = true
+		d.Types[1].Fields = append(d.Types[1].Fields, schema.Field{Name: "Count", Type: 5})
+		d.Types = append(d.Types, schema.Type{Kind: number, Text: string(number)})
+		return d
+	}
+	wantTexts(t, "beside a refusal", deploy(t, nested("int"), nested("int8")).Refusals, "they lose data in Cart.Count: ")
 }
 
 // withStates describes a program whose type State has constants such as "Open=0 Paid=1". They are

@@ -113,7 +113,7 @@ func (c *comparison) heldByID(container schema.Ref) map[string]schema.Ref {
 // compareSpare compares the spare types, and gives one warning instead of their refusals. It runs
 // last, so that a component which also belongs to a used type still causes a refusal.
 func (c *comparison) compareSpare(receiver string) {
-	refusals, withConstants := c.refusals, c.withConstants // restored below
+	refusals, refusedPaths, withConstants := c.refusals, c.refusedPaths, c.withConstants // restored below
 	for ; len(c.spare) > 0; c.spare = c.spare[1:] {
 		c.refusals = nil
 		c.compareDeep(c.spare[0])
@@ -121,7 +121,7 @@ func (c *comparison) compareSpare(receiver string) {
 			c.spareChanged = append(c.spareChanged, c.Types[c.spare[0].old].Text)
 		}
 	}
-	c.refusals, c.withConstants = refusals, withConstants
+	c.refusals, c.refusedPaths, c.withConstants = refusals, refusedPaths, withConstants
 	if len(c.spareChanged) > 0 {
 		slices.Sort(c.spareChanged)
 		c.warn(receiver, "these types are gone or have changed, but the program does not seem to store them: %.500s. "+
