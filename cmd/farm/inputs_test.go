@@ -83,6 +83,7 @@ func TestMapReadsDataFiles(t *testing.T) {
 		"did you mean words.txt?":                                   {"--in", "wrods.txt", "any.go"},
 		"did you mean any.go?":                                      {"--in", "a.csv", "Any.g"},
 		"data is a folder; 'data/**' selects the files in it":       {"--in", "data", "any.go"},
+		"--format \"csv tsv\" is not one of":                        {"--format", "csv tsv", "any.go"},
 		"--format \"xml\" is not one of":                            {"--format", "xml", "any.go"},
 		"--separator \"ab\" is neither a single character":          {"--separator", "ab", "any.go"},
 		"--decimal \"x\" is neither":                                {"--decimal", "x", "any.go"},

@@ -1,6 +1,7 @@
 package datafile
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -38,8 +39,7 @@ func (r *Reader) Configure(verb string, settings Settings) error {
 	r.Encoding, r.Sheet, r.Missing = settings.Encoding, settings.Sheet, settings.Missing
 	r.NoQuotes, r.KeepSpaces = settings.NoQuotes, settings.KeepSpaces
 	r.Preview, r.Strict = settings.Preview, settings.Strict
-	knownFormats := " " + strings.Join(records.Formats(), " ") + " "
-	if r.Format != records.Auto && !strings.Contains(knownFormats, " "+string(r.Format)+" ") {
+	if r.Format != records.Auto && !slices.Contains(records.Formats(), settings.Format) {
 		return usage.Errorf("%s: --format %q is not one of %s", verb, r.Format, strings.Join(records.Formats(), ", "))
 	}
 	if err := codecs.CheckEncoding(r.Encoding); err != nil {
