@@ -116,7 +116,11 @@ func (o *Output) Finish(task *tasks.Info) {
 		o.err.EndLine()
 	}
 	if missing > 0 {
-		o.streams.Message("%d bytes of the output are missing, because the task printed more than farm keeps", missing)
+		count := fmt.Sprint(missing)
+		if (task.StdoutCut && task.StdoutBytes == 0) || (task.StderrCut && task.StderrBytes == 0) {
+			count = "some"
+		}
+		o.streams.Message("%s bytes of the output are missing, because the task printed more than farm keeps", count)
 	}
 	if warning := SlowWarning(task); warning != "" {
 		o.EndLines()

@@ -47,3 +47,15 @@ func TestOutputShowsEachByteOnce(t *testing.T) {
 		}
 	}
 }
+
+// A task that an early release has stored lacks the size of its output.
+func TestSizeOfMissingOutput(t *testing.T) {
+	for wrote, want := range map[int64]string{0: "farm: some bytes of the output are missing", 9: "farm: 5 bytes of the output are missing"} {
+		var errs strings.Builder
+		o := NewOutput(&Streams{Out: &strings.Builder{}, Err: &errs})
+		o.Finish(&tasks.Info{Stdout: "abc\n", StdoutCut: true, StdoutBytes: wrote})
+		if !strings.HasPrefix(errs.String(), want) {
+			t.Errorf("got %q, want %q", errs.String(), want)
+		}
+	}
+}
