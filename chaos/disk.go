@@ -410,7 +410,11 @@ func installSnapshot(ctx context.Context, h *harness, r *rand.Rand) (string, err
 		if err := h.cluster.spawn(n, failpoint.Variable+"="+point+":1"); err != nil {
 			return "", err
 		}
-		if _, sig, err := h.cluster.awaitExit(ctx, n, healthTimeout); err != nil || sig != syscall.SIGKILL {
+		code, sig, err := h.cluster.awaitExit(ctx, n, healthTimeout)
+		if err == nil && sig != syscall.SIGKILL {
+			err = fmt.Errorf("it ended with code %d and signal %d", code, sig)
+		}
+		if err != nil {
 			return "", fmt.Errorf("%s did not reach failpoint %s: %w", n.id, point, err)
 		}
 	}
