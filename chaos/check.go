@@ -88,7 +88,7 @@ func (h *harness) countCalls(ops []*Op) {
 	for _, op := range ops {
 		if op.acked() {
 			h.report.Acknowledged++
-			if slices.Contains([]string{opRead, opGet, opBigGet, opPull, opPeek}, op.Kind) {
+			if op.isRead() {
 				h.report.Reads++
 			}
 		}
@@ -216,7 +216,7 @@ func (h *harness) checkOutcome(op *Op, info *tasks.Info) (diedWithProcess bool) 
 		kind = info.Error.Kind
 	}
 	switch {
-	case kind == expectedFailure[op.Kind]:
+	case kind != "" && kind == expectedFailure[op.Kind]:
 		if op.Kind == opKill && info.Attempt < 2 {
 			h.violate(promiseBlame, "task %s kills its process and has a retry, but ended after %d attempt", op.Task, info.Attempt)
 		}

@@ -46,6 +46,11 @@ func (o *Op) acked() bool {
 	return o.Outcome == outcomeAnswered || o.Outcome == outcomeFailed || o.Outcome == outcomeSubmitted
 }
 
+// isRead reports whether farm answers the call without a write to its log.
+func (o *Op) isRead() bool {
+	return slices.Contains([]string{opRead, opGet, opBigGet, opPull, opPeek}, o.Kind)
+}
+
 // ended reports whether the client knows the outcome of its task. An opAppend is answered at its
 // submission, so its client does not.
 func (o *Op) ended() bool { return o.acked() && o.Outcome != outcomeSubmitted && o.Kind != opAppend }
@@ -104,8 +109,8 @@ func (h *history) recordAnswer(op *Op, fill func(*Op)) {
 	h.longestGap = max(h.longestGap, op.Return-h.lastAck)
 	h.lastAck = op.Return
 	h.waiters = slices.DeleteFunc(h.waiters, func(w *ackWaiter) bool {
-		// An earlier call does not end the wait, and neither do these kinds of reads.
-		if op.Call < w.after || op.Kind == opRead || op.Kind == opPull || op.Kind == opPeek {
+		// An earlier call does not end the wait, and neither does a read.
+		if op.Call < w.after || op.isRead() {
 			return false
 		}
 		w.elapsed <- op.Return - w.after
