@@ -83,6 +83,19 @@ func (e earlierTasks) find(input []byte, repeat uint64) *api.Task {
 	return nil
 }
 
+// add records a task with one input, unless a newer job has that input.
+func (e earlierTasks) add(task *api.Task) {
+	input := string(task.Inputs[0])
+	switch others := e[input]; {
+	case len(others) == 0 && len(e) == maxCountedInputs:
+		return // the table has no room for a new input
+	case len(others) == 0 || others[0].Job == task.Job: // a new input, or its repetition in the same job
+		e[input] = append(others, task)
+	case others[0].Order < task.Order: // the task belongs to a newer job
+		e[input] = []*api.Task{task}
+	}
+}
+
 // readEarlier reads the tasks of some jobs, for at most maxCountedInputs inputs.
 func (j *Job) readEarlier(ctx context.Context, jobIDs []string) (earlierTasks, error) {
 	byInput := earlierTasks{}
@@ -91,16 +104,8 @@ func (j *Job) readEarlier(ctx context.Context, jobIDs []string) (earlierTasks, e
 			if err != nil {
 				return nil, err
 			}
-			input := string(task.Inputs[0])
 			task.Results, task.Value, task.Stdout, task.Stderr = nil, nil, nil, nil
-			switch others := byInput[input]; {
-			case len(byInput) == maxCountedInputs:
-				continue // the table is full
-			case len(others) == 0 || others[0].Job == task.Job: // a new input, or its repetition in the same job
-				byInput[input] = append(others, task)
-			case others[0].Order < task.Order: // the task belongs to a newer job
-				byInput[input] = []*api.Task{task}
-			}
+			byInput.add(task)
 		}
 	}
 	return byInput, nil
