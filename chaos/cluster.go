@@ -390,7 +390,6 @@ func (c *cluster) healthProblem(ctx context.Context) error {
 	for _, n := range status.Nodes {
 		listed[n.Id] = n
 	}
-	const maxLag = 1000 // log entries behind the first listed node, which need not be the leader
 	for _, n := range members {
 		switch info := listed[n.id]; {
 		case info == nil:
@@ -401,7 +400,7 @@ func (c *cluster) healthProblem(ctx context.Context) error {
 			return fmt.Errorf("%s does not vote yet", n.id)
 		case !readyByNode[n.id] && c.options.machines == 0:
 			return fmt.Errorf("the worker of %s is not ready", n.id)
-		case info.Applied+maxLag < status.Nodes[0].Applied:
+		case isFarBehind(info, status.Nodes):
 			return fmt.Errorf("%s is far behind, at entry %d", n.id, info.Applied)
 		}
 	}
@@ -414,6 +413,14 @@ func (c *cluster) healthProblem(ctx context.Context) error {
 		return fmt.Errorf("the cluster has %d members, want %d", len(status.Nodes), len(members))
 	}
 	return c.machineProblem(readyByWorker)
+}
+
+// isFarBehind reports whether a node has applied far fewer entries than its leader.
+func isFarBehind(info *api.NodeInfo, nodes []*api.NodeInfo) bool {
+	const maxLag = 1000 // log entries
+	return slices.ContainsFunc(nodes, func(other *api.NodeInfo) bool {
+		return other.Id == info.Leader && info.Applied+maxLag < other.Applied
+	})
 }
 
 // awaitHealthy waits until the cluster is healthy. It fails at once if the process of a node
