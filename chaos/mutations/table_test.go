@@ -164,7 +164,7 @@ var promises = []promise{
 	}},
 	{"fair blame", []mutation{
 		{"bystander", "a waiting task loses an attempt with its worker", simulation{tasks, "blame"}, []edit{
-			{"scheduler/record/worker_loss.go", "guess && taken[o] <= w.Place.SlotsIn(o)", "taken[o] > 0"},
+			{"scheduler/record/worker_loss.go", "guess && taken[pool] <= w.Place.SlotsIn(pool)", "taken[pool] > 0"},
 		}},
 		{"signal", "a signal to a worker uses a retry of its task", simulation{"sick-workers.txt", "fault"}, []edit{
 			{"scheduler/report.go", "case record.Unfit, record.Disturbed:", "case record.Unfit:"},
