@@ -20,6 +20,10 @@ import (
 // timers. A share would be far too small for that, so long-lived memory can grow to half of the
 // limit. For example, mails fill the memory budget of a shop with 50,000 customers. The farm
 // refuses further mails, but takes a new customer with its timer.
+//
+// Long-lived memory comes in pools: the namespaces, the delayed tasks of each owner, and the wanted
+// tasks. A wanted task is a failed one, such as a timer or reply, whose repair an object or a loop
+// awaits. It never expires.
 
 const (
 	allowanceDivisor = 8 // the allowance has limit/allowanceDivisor bytes
@@ -32,10 +36,10 @@ const (
 	fewCandidates = 256
 )
 
-// backlogShare returns the bytes from which a backlog is large. An upgrade or a smaller node can
-// put the memory budget far above its limit. At twice the limit, all backlogs are large. The failed
-// timers and replies that objects still want do not count for that, because only further work
-// removes them: a deployment with a fix, and retries.
+// backlogShare returns the bytes from which a backlog is large. After an upgrade or with a smaller
+// node, the memory in use can reach twice the limit, and then all backlogs are large. Wanted tasks
+// do not count for that, because only further work removes them: a deployment with a fix, and
+// retries.
 func (s *State) backlogShare() uint64 {
 	limit := s.memory.Limit().Bytes
 	if s.memoryOfWork()-s.retention.WantedMemory() >= 2*limit {
@@ -48,13 +52,14 @@ func (s *State) backlogShare() uint64 {
 // full memory budget.
 func (s *State) spareBytesIn(id record.BacklogID) uint64 {
 	share, longLived := s.backlogShare(), s.memory.Limit().Bytes/longLivedDivisor
+	// From 150% of the limit, the farm has no memory left to favour the pools.
 	if s.isFarAboveLimit() {
 		longLived = share
 	}
 	switch id.LongLived {
 	case record.NamespaceLongLived:
 		return bytesBelow(longLived, s.namespaces.Footprint())
-	case record.FailureLongLived: // failed timers and replies that their objects still want
+	case record.FailureLongLived: // the wanted tasks
 		return bytesBelow(longLived, s.retention.WantedMemory())
 	}
 	spare := bytesBelow(share, s.memory.Backlogs.Get(id).Bytes)
@@ -116,19 +121,22 @@ func (s *State) largeBacklogOf(task, parent *record.Task) (id record.BacklogID, 
 	}
 	id = s.memory.BacklogOf(task)
 	followsTimer := parent != nil && parent.StartsLate()
-	// A new series of timers will reach all depths, and nothing stops it then.
+	// Each tick of a timer is a subtask of the tick before, so a series passes through all depths.
+	// largeBacklogOfReport never stops a later tick, so the first is checked against all depths.
 	if task.StartsLate() && !followsTimer {
 		id.Depth = record.AllDepths
 	}
 	return id, s.spareBytesIn(id) == 0 && !s.bypassesBacklog(task)
 }
 
-// bypassesBacklog reports whether a new task would end without joining its large backlog. One stuck
-// namespace or key must not stop the others of its kind.
+// bypassesBacklog reports whether a new task is accepted although its backlog is large. That is so
+// if it can start now, and will probably end without waiting. One stuck namespace or key thus does
+// not stop the others of its kind.
 //
-// In an outage each task starts at once, fails, and joins the backlog afterwards. A task that
-// blocks does the same. But many blocked tasks are normal, and the new task may be the one that
-// wakes them, so they have a higher threshold.
+// A start proves nothing if the tasks of the backlog tend to wait again afterwards. In an outage
+// they fail and wait for a retry, so the exception ends when such tasks fill a share. Tasks also
+// wait again when they block. But many blocked tasks are normal, and the new task may be the one
+// that wakes them, so they end the exception only when they fill a quarter of the limit.
 func (s *State) bypassesBacklog(task *record.Task) bool {
 	backlog := s.memory.Backlogs.Get(s.memory.BacklogOf(task))
 	// Returned and Blocked count the bytes of the tasks that wait again after an attempt.
@@ -160,9 +168,12 @@ func (s *State) canStartNow(task *record.Task) bool {
 // largeBacklogOfReport returns a large backlog or pool of long-lived memory that the success of a
 // task would enlarge. children are its subtasks.
 //
-// The end of the task pays for one subtask. That is its successor in a series, such as the next
-// tick of a timer. A task that leaves a backlog of two shares pays for any subtask, so that a
-// pipeline can drain. With one share, clients would keep filling the pipeline.
+// The task frees its own memory, so one subtask can be exempt:
+//
+//   - Its successor, which takes its place in a series, such as the next tick of a timer.
+//   - Without a successor, any one subtask, if the task's own backlog has two shares. That backlog
+//     can then drain into another large one. Clients can fill a backlog up to one share, so with
+//     that threshold they could make the other backlog grow without end.
 func (s *State) largeBacklogOfReport(task *record.Task, children []*record.Submit, newNamespaces int) (id record.BacklogID, found bool) {
 	var large []record.BacklogID // an element for each subtask or namespace that adds to one
 	longLived := record.BacklogID{LongLived: record.NamespaceLongLived}
@@ -172,15 +183,17 @@ func (s *State) largeBacklogOfReport(task *record.Task, children []*record.Submi
 	ownBacklog := s.memory.BacklogOf(task)
 	hasSuccessor := false // a subtask has taken the place that the task leaves
 	failures := record.BacklogID{LongLived: record.FailureLongLived}
-	isRepair := task.Timing().RetryID != nil // somebody has retried it
+	// Retries are the way to shrink the pool of failures, so that pool must not stop them.
+	isRepair := task.Timing().RetryID != nil
 	for _, child := range children {
 		sketch := s.deployments.Sketch(child, task, s.moment())
 		childBacklog := s.memory.BacklogOf(sketch)
-		continuesTimer := ownBacklog.Owner.Delayed && childBacklog.Owner == ownBacklog.Owner
 		largeID, isLarge := s.largeBacklogOf(sketch, task)
+		isNextTick := ownBacklog.Owner.Delayed && childBacklog.Owner == ownBacklog.Owner
+		// The subtask joins a large backlog that the task, or a timer among its ancestors, has left.
 		refillsBacklog := isLarge && (childBacklog == ownBacklog || s.resumesTimer(childBacklog.Owner, task))
 		switch {
-		case !hasSuccessor && (continuesTimer || refillsBacklog):
+		case !hasSuccessor && (isNextTick || refillsBacklog):
 			hasSuccessor = true
 		case isLarge:
 			large = append(large, largeID)
@@ -189,8 +202,8 @@ func (s *State) largeBacklogOfReport(task *record.Task, children []*record.Submi
 			large = append(large, failures)
 		}
 	}
-	paysForAny := !hasSuccessor && s.memory.Backlogs.Get(ownBacklog).Bytes >= 2*s.backlogShare()
-	if len(large) == 0 || (len(large) == 1 && paysForAny) {
+	exemptsAnyOne := !hasSuccessor && s.memory.Backlogs.Get(ownBacklog).Bytes >= 2*s.backlogShare()
+	if len(large) == 0 || (len(large) == 1 && exemptsAnyOne) {
 		return record.BacklogID{}, false
 	}
 	return large[0], true

@@ -70,7 +70,8 @@ type blockers struct {
 	occupants map[workerSlots][]*record.Task // cache of occupantsOf
 }
 
-// workerSlots is the ordinary slots of a worker, or those of a pool.
+// workerSlots is the ordinary slots of a worker, or those of a pool: the separate slots that the
+// calls of a deployment have on each worker.
 type workerSlots struct {
 	worker *record.Worker
 	pool   placement.Pool
@@ -112,9 +113,9 @@ func (b *blockers) describeNamespaceQueues(step *loops.Step) string {
 	return ""
 }
 
-// describeQueued describes why none of a loop's next tasks is on a worker. It leaves out stuck
-// tasks, which "farm status" reports by their queue, and waits for a rate limit, which the user has
-// asked for.
+// describeQueued describes why none of a loop's next tasks is on a worker. It leaves out two kinds
+// of task: those that are stuck, which "farm status" reports by their queue, and those under a rate
+// limit, which the user has asked for.
 func (b *blockers) describeQueued(tasks []*record.Task) string {
 	if slices.ContainsFunc(tasks, func(t *record.Task) bool { return t.State == record.Running }) {
 		return ""
@@ -233,9 +234,10 @@ func (b *blockers) describeAhead(task *record.Task) string {
 		return "; it is behind " + b.nameOf(ofJob) + " of the same token, which only a higher --priority passes"
 	}
 	for i, other := range ahead {
-		// A single task belongs to no job or loop. It can stand behind a job of its token.
-		waitsForJob := other.IsSingle() && other.EarlierJobOfItsToken(ahead[:i]) != nil
-		if task.Placing.MustFollow(&other.Placing) || (waitsForJob && task.Placing.SharesLimit(&other.Placing)) {
+		// A single task, which belongs to no job or loop, usually starts soon, and is not named. But
+		// if it waits for a job of its token, it holds up the later tasks under its limit that long.
+		otherWaitsForJob := other.IsSingle() && other.EarlierJobOfItsToken(ahead[:i]) != nil
+		if task.Placing.MustFollow(&other.Placing) || (otherWaitsForJob && task.Placing.SharesLimit(&other.Placing)) {
 			return "; it is behind " + b.nameOf(other) + ", which has the same key, limit or counted resource"
 		}
 	}

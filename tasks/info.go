@@ -329,9 +329,9 @@ type Info struct {
 	Worker    string
 	Value     json.RawMessage   // result: the value of the last expression, as JSON
 	Type      string            // Go type of Value
-	Missing   string            // the reason why the result is not in Value, for example its size; empty if there is no such result
-	Shown     string            // the result for people: with Missing its beginning, otherwise like Variable.Shown
-	Results   []json.RawMessage // results of a call with Inputs, in their order; nil for each failed input
+	Missing   string            // if the task has a result that is not in Value, the reason, for example its size
+	Shown     string            // the result for people, like Variable.Shown; only the beginning of the result if Missing is set
+	Results   []json.RawMessage // results of a call with Inputs, in their order; nil if an input has failed, or its result has no JSON
 	Failed    []*InputError     // inputs that failed, if the call failed for some of them; without InputError.Input
 	Stdout    string            // output of the last attempt, after its end
 	Stderr    string
@@ -406,15 +406,23 @@ type Info struct {
 	// of date. It is usually empty.
 	ChangedFile string
 
-	// Source is the reason for the task: client, call, delayed, schedule, job, subtask, message,
-	// timer, request or reply. Later versions can add sources.
+	// Source is the origin of the task, not its code: client, call, delayed, schedule, job, subtask,
+	// message, timer, request or reply. Later versions can add sources.
 	Source string
-	// Heard reports that the task has failed or is cancelled, and that its client may know that. A
-	// retry would then do what the client takes for refused.
+	// Heard reports that the task has failed or is cancelled, and that its client may know that. The
+	// client then believes that the work did not happen, and may have repeated it.
 	Heard bool
 	// Cautions has the codes of the facts that speak against the retry of a failed or cancelled
-	// task: seen, unique, early, late, once, no-namespace, overtaken, no-retry or refused. Later
-	// versions can add codes. Get, List and Search set it.
+	// task. Get, List and Search set it. Later versions can add codes.
+	//
+	//	seen          its client may have seen the failure (see Heard)
+	//	unique        it has a unique key, so the work may have been submitted again
+	//	early, late   a retry starts it before its start time, or after its deadline
+	//	once          it was meant to run at most once
+	//	no-namespace  its namespace does not exist, or was removed after the failure
+	//	overtaken     a later message of the same sender has already succeeded
+	//	no-retry      its handler has failed through DoNotRetry
+	//	refused       farm refuses to retry it
 	Cautions []string
 	// RetryRefusal is the reason for the caution "refused".
 	RetryRefusal string
@@ -595,8 +603,8 @@ type Job struct {
 	Succeeded  uint64
 	Failed     uint64 // number of failed and cancelled tasks
 	Folds      uint64 // number of tasks that feed results to the fold
-	Folded     uint64
-	FoldFailed uint64
+	Folded     uint64 // tasks of Folds that have succeeded
+	FoldFailed uint64 // tasks of Folds that have failed or were cancelled
 	LastFold   string // ID of the newest successful task of the fold
 	FirstError string // ID of the first failed or cancelled task
 	Inputs     uint64 // number of inputs; 0 if an old version of farm received the tasks
@@ -645,8 +653,8 @@ type Job struct {
 	Attendance     Attendance
 	// StopAfter is as in Map, with 0 for no limit. Stopped is empty unless the farm has stopped the
 	// job, at this limit or because its fold could not begin. It is then a sentence with the
-	// reason. At the limit, StoppedAt is the position of the last failed input that counts. It can
-	// fall until the job has ended.
+	// reason. At the limit, StoppedAt is the position of the last failed input that counts. That
+	// position can decrease until the job has ended.
 	StopAfter int
 	Stopped   string
 	StoppedAt uint64

@@ -33,14 +33,17 @@ func findKeepable(scope *typeScope, receiver schema.Receiver) (list []keepable) 
 	for _, decl := range receiver.Types {
 		i := slices.IndexFunc(receiver.Interfaces, func(iface schema.Interface) bool { return iface.Name == decl.Name })
 		if i >= 0 {
-			// The namespace's interface must demand no method that the program's interface lacks,
-			// because a value can have a type of a library with only the program's methods.
+			// The compiler checks only the program's own types (see addFitChecks). But the
+			// interface can also hold a type of a library, which is only known to have the methods
+			// of the program's interface. So the namespace's interface must demand no others.
 			methods, known := scope.methodsOf(decl.Name, map[string]bool{})
 			isLacking := func(method string) bool { return !slices.Contains(receiver.Interfaces[i].Methods, method) }
 			if known && len(methods) > 0 && !slices.ContainsFunc(methods, isLacking) {
 				list = append(list, keepable{decl: decl, implementers: receiver.Interfaces[i].Holds})
 			}
 		}
+		// The program stores a kept instance under its name in a cell. Only the vm runs generic
+		// types as such: for yaegi, each instance is rewritten to a plain type with another name.
 		if instance := scope.instanceFor(receiver, decl.Name); instance != "" && scope.engine == EngineVM {
 			list = append(list, keepable{decl: decl, instance: instance})
 		}

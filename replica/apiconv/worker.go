@@ -28,7 +28,7 @@ func Worker(w *record.Worker, connected bool, isolation string) *api.WorkerInfo 
 }
 
 // DrainWorker returns the operation that drains a worker, so that it gets no new tasks, or that
-// ends its drain. The view show gives the reply if the state still has the worker.
+// ends its drain. The given view makes the reply if the state still has the worker.
 func DrainWorker(req *api.DrainWorker, show View) *Operation {
 	command := &record.OrderWorker{Worker: req.GetWorker(), Order: record.OrderDrain}
 	if req.GetUndo() {

@@ -17,7 +17,7 @@ const (
 )
 
 // maxTallies is the number of scopes that one interval distinguishes. It counts further tasks only
-// by their queue, and tokens with patterns do not see these counts. A scope has the facts that
+// by their queue, and only a reader without a token sees these counts. A scope has the facts that
 // decide who may see a task.
 const maxTallies = 2000
 

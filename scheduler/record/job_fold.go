@@ -14,6 +14,10 @@ import (
 // task in that namespace. An ordered job folds its results in the order of the inputs, so a result
 // can wait in a record for its turn.
 //
+// A fold task that fails is divided, to find the results that cause the failure. New fold tasks,
+// its parts, get the first results. The task itself keeps the last ones, and runs after its parts.
+// A part can be divided in the same way.
+//
 // This file has the rules for the beginning, then those for the order, and at last the [FoldGuard],
 // by which a job notices that other work has changed its variables.
 
@@ -38,8 +42,8 @@ const (
 // LacksBegin reports whether the task that begins the fold has ended without success.
 func (j *Job) LacksBegin() bool { return j.Begin == BeginFailed || j.Begin == BeginCancelled }
 
-// LastPosition is beyond the positions of all inputs. Results that are folded last have positions
-// from here on.
+// LastPosition is beyond the position of any input, and beyond any index in a batch. Results that
+// have no turn in the order of the inputs get positions from here on, and so are folded last.
 const LastPosition = 1 << 63
 
 // FoldsInTurn reports whether results wait in records before they get fold tasks. In a job that is
@@ -79,13 +83,13 @@ const MaxVainFolds = 1000
 
 // FoldProgress is what an ordered job knows about the order of its fold, besides Job.FoldAt.
 type FoldProgress struct {
-	// OutOfOrder is set if the fold has taken a result before an earlier one, or will have when all
-	// inputs have results.
+	// OutOfOrder is set if the fold has taken a result before an earlier one, or is bound to: it has
+	// passed a failed input, whose retry can only come late.
 	OutOfOrder bool
 
 	RetriedEnd uint64 // position after the waiting records of retried inputs; 0 if there are none
 	// batch and part locate the furthest fold task that has succeeded. batch is the position of the
-	// first input of its batch, and part is the result of LastFolded for it.
+	// first input of its batch, and part orders it among that batch's fold tasks (see LastFolded).
 	batch, part uint64
 }
 
@@ -133,10 +137,10 @@ func (j *Job) RecordFolded(task *Task, level uint64) {
 	progress.batch, progress.part = batch, part
 }
 
-// LastFolded returns a number that orders the fold tasks of one batch. A divided fold task has
-// parts whose IDs end with "/FIRST-LAST/fold", where FIRST and LAST are indexes in the batch.
-// LastFolded returns LAST, which stays true if the part is divided again. For the original task it
-// returns LastPosition, because that task comes after all parts.
+// LastFolded returns a number that orders the fold tasks of one batch. For a part of a divided
+// task, that is the index in the batch of its last result. The part's ID ends with
+// "/FIRST-LAST/fold". A further division takes only its first results away, so LAST is always that
+// index. The original task keeps the last results of the batch, and gets LastPosition.
 func LastFolded(task *Task) uint64 {
 	suffix := strings.TrimPrefix(task.ID, task.FoldOf) // "/FIRST-LAST/fold", or "/fold"
 	_, afterDash, _ := strings.Cut(suffix, "-")

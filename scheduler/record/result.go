@@ -38,7 +38,7 @@ const (
 	OK        Code = iota + 1
 	Duplicate      // the task, job or worker exists already; the result describes it
 	NotFound       // the task, job, namespace or worker does not exist
-	Stale          // the attempt or incarnation is not the current one
+	Stale          // the command rests on something outdated, such as an attempt, an incarnation or a receipt
 	Conflict       // the command contradicts the state, for example because a job is sealed
 	Limit          // a limit of the state is reached
 	Invalid        // the command breaks a rule that the client must keep

@@ -54,8 +54,8 @@ func (t *Tracker) addShortageToReport(a *Attempt, step *api.StepPlace) {
 	default: // a task of an ordinary round
 		ns.changedBytes = max(ns.changedBytes, a.report.Changes.bytes())
 		variables := t.workingCopies.open + t.measureRound(ns, step)
-		changing := max(t.workingCopies.mostChanging, ns.changedBytes)
-		report.Shortage = t.shortageWith(variables, changing)
+		largestStore := max(t.workingCopies.mostChanging, ns.changedBytes)
+		report.Shortage = t.shortageWith(variables, largestStore)
 	}
 }
 

@@ -33,7 +33,8 @@ const (
 
 func ledgerFolder() disk.UserCache { return disk.UserCache{Name: "files", Files: 4} }
 
-// fact is the hash of an entry of the ledger.
+// fact is an entry of the ledger: the hash of a statement that lets an OutDir replace a file, such
+// as "farm wrote this content to this path".
 type fact uint64
 
 func factOf(description []byte) fact {
@@ -63,8 +64,9 @@ var ownFacts struct {
 	set map[fact]bool
 }
 
-// record adds facts to the ledger.
-func record(facts []fact) {
+// addToLedger remembers facts in this process, and appends them to the ledger in the user's cache
+// folder.
+func addToLedger(facts []fact) {
 	ownFacts.Lock()
 	defer ownFacts.Unlock()
 	var added []byte
@@ -89,8 +91,8 @@ func record(facts []fact) {
 	folder.Append(newerLedger, added, maxLedgerBytes)
 }
 
-// ledger looks facts up. It reads the files of the ledger only once, and only for a fact that this
-// process has not recorded.
+// ledger looks up which files an OutDir may replace. It reads the files of the ledger only once, and
+// only for a fact that this process has not recorded.
 type ledger struct {
 	stored []fact // sorted; nil before they are read
 }
@@ -132,4 +134,4 @@ func (s *Sent) Add(receiver string, l *List) {
 }
 
 // Record stores the added files. Call it when the farm has accepted them.
-func (s *Sent) Record() { record(s.facts) }
+func (s *Sent) Record() { addToLedger(s.facts) }

@@ -31,6 +31,9 @@ const maxUnpublished = 4096
 // OutDir follows the links to folders that it finds. They are the user's own, because a bundle
 // cannot contain a link. It never writes into the data folder of a farm, and treats such a name as
 // a conflict.
+//
+// Each published file is noted in the ledger, a list in the user's cache folder (see ledger.go). So
+// a later OutDir, also in another process, may replace the file.
 type OutDir struct {
 	// Overwrite lets a bundle replace any file. Otherwise an existing file is replaced only if
 	// nothing is lost, for example because it is in Products: the farm still keeps a created file
@@ -56,7 +59,7 @@ type OutDir struct {
 	// Only the goroutine that publishes uses these fields.
 	places places
 	fence  *fence
-	ledger ledger
+	ledger ledger // only reads; addToLedger writes
 	search productSearch
 	// The files that were published, by their identity on disk; it finds two names of one file, as
 	// with links or a disk that ignores case.
@@ -73,7 +76,7 @@ type staged struct {
 	temp     string     // its name in the staging folder; empty for a folder
 	sum      contentSum // compares it with the files of other inputs
 	checksum checksum   // identifies its content in the ledger
-	exists   bool       // the folder has an equal file with its name, which can stay
+	exists   bool       // the folder has all files of its bundle unchanged, so the existing file stays
 }
 
 // OpenOutDir creates the folder if necessary, and removes the temporary files of a killed process
@@ -143,40 +146,52 @@ func (d *OutDir) stage(f *staged, content io.Reader) error {
 	f.temp = d.staging.newName()
 	temp, hash := f.Entry, newSum()
 	temp.Name = f.temp
-	const eager = true // publish syncs the file
+	const eager = true // the writing to disk starts early, because publish will sync the file
 	err := create(d.staging.root, temp, io.TeeReader(content, io.MultiWriter(hash, &f.checksum)), eager)
 	f.sum = contentSum(hash.Sum64())
 	return err
 }
 
 // setTimes sets the modification times of the staged files of a bundle. The files keep their order,
-// and are newer than the files of earlier bundles. The clock of a file system advances in steps, so
-// two bundles would otherwise get the same time in one job and different times in the next.
+// and should be newer than the files of earlier bundles. The clock of a file system advances in
+// steps, so two bundles would otherwise get the same time in one job and different times in the
+// next.
+//
+// The dates come from a finer clock. They end at the present, and span a microsecond for each
+// entry, which is less than the staging took. So they need no comparison with d.newest.
 func (d *OutDir) setTimes(files []staged, dates Dates) {
 	d.newestMu.Lock()
 	defer d.newestMu.Unlock()
-	for _, f := range files {
-		if f.temp == "" {
-			continue
-		}
-		date := dates.Of(f.Entry).Round(0) // without the monotonic clock, as in the time of a file
-		// A single file needs no order within its bundle, and only has to be the newest.
-		if len(files) == 1 {
-			info, err := d.staging.root.Lstat(f.temp)
-			if err != nil {
-				return
-			}
-			if info.ModTime().After(d.newest) { // it can keep the time from its file system
-				d.newest = info.ModTime()
-				return
-			}
-			date = d.newest.Add(time.Microsecond)
-		}
-		if date.After(d.newest) {
-			d.newest = date
-		}
-		_ = d.staging.root.Chtimes(f.temp, time.Time{}, date) // some file systems refuse this, and the content matters more
+	if len(files) == 1 && files[0].temp != "" { // a single file needs no order within its bundle
+		d.makeNewest(files[0].temp)
+		return
 	}
+	for _, f := range files {
+		if f.temp != "" {
+			d.setTime(f.temp, dates.Of(f.Entry).Round(0)) // without the monotonic clock, as in the time of a file
+		}
+	}
+}
+
+// makeNewest makes a staged file newer than all earlier ones. The caller holds d.newestMu.
+func (d *OutDir) makeNewest(temp string) {
+	info, err := d.staging.root.Lstat(temp)
+	if err != nil {
+		return
+	}
+	if info.ModTime().After(d.newest) { // it can keep the time from its file system
+		d.newest = info.ModTime()
+		return
+	}
+	d.setTime(temp, d.newest.Add(time.Microsecond))
+}
+
+// setTime sets the modification time of a staged file. The caller holds d.newestMu.
+func (d *OutDir) setTime(temp string, date time.Time) {
+	if date.After(d.newest) {
+		d.newest = date
+	}
+	_ = d.staging.root.Chtimes(temp, time.Time{}, date) // some file systems refuse this, and the content matters more
 }
 
 func (d *OutDir) writeError(f *staged, err error) error {
@@ -222,7 +237,8 @@ func (d *OutDir) publishWaiting() {
 	d.publishing = false
 }
 
-// publish syncs files and moves them to their places. It returns the first error.
+// publish syncs files, moves them to their places, and notes them in the ledger. It returns the
+// first error.
 func (d *OutDir) publish(files []staged) (delivery Delivery, firstErr error) {
 	var temps []string
 	for _, f := range files {
@@ -255,7 +271,7 @@ func (d *OutDir) publish(files []staged) (delivery Delivery, firstErr error) {
 			d.folders[parent] = true
 		}
 	}
-	record(facts)
+	addToLedger(facts)
 	return delivery, firstErr
 }
 

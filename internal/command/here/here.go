@@ -4,7 +4,7 @@
 // An equal path proves nothing, because each machine has its own /tmp, and people copy their
 // folders. So the client creates a new file for each job, its mark:
 //
-//	FOLDER/.farm-here/.gitignore   keeps git quiet, and has the locks of the command lines
+//	FOLDER/.farm-here/.gitignore   keeps git quiet
 //	FOLDER/.farm-here/NAME         the mark, with a random name
 //
 // A worker sees the same folder if it finds that mark, and if folder and mark have the client's
@@ -15,11 +15,14 @@
 // processes, so that two attempts never run at the same time. It writes its number there, so that
 // an earlier attempt cannot start after a later one.
 //
+// Two jobs must not run the same command line in one folder at once, because both would write the
+// same files. So an attempt also takes a lock for its line, in the .gitignore that all jobs share.
+//
 // For the scheduler, each task requires a label, its need, that is unique to its job. Every worker
 // counts as having that label until it ends an attempt as Elsewhere, which it does if Open finds
 // another folder. A worker calls Open before each attempt.
 //
-// A local farm can have unfinished jobs with --here from earlier commands. A command that starts
+// A local farm can have unfinished jobs with --here from earlier calls of farm. A client that starts
 // such a farm first puts these jobs on hold, except detached ones. The nodes admit workers only
 // after that, so the old jobs cannot write to the user's folder unasked.
 package here

@@ -40,8 +40,8 @@ type engine interface {
 	// Literals returns the function literals that Codec has encountered in variables, by
 	// the names of the declarations that store them.
 	Literals() map[string]*cell.Literal
-	// Aliased reports whether Codec encoded a copy of memory that belongs to another
-	// variable since the last call of Aliased.
+	// Aliased reports whether Codec has encoded a value that will differ when it is restored, such as
+	// a copy of another variable's memory, since the last call of Aliased.
 	Aliased() bool
 	// ErrorText returns the text of the error in v. It can run the error's methods.
 	ErrorText(ctx context.Context, v reflect.Value) string

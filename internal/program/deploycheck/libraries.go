@@ -36,8 +36,9 @@ var proved = []string{
 const remedyUpgrade = "keep the old version of the module, add a field with plain data or with a wrapper that has MarshalBinary and the tag `farm:\"binary\"`, " +
 	"and call a method that moves the value in every object. Then replace the old field by struct{} with the tag `farm:\"-\"`, and upgrade"
 
-// libraryUse is the outermost type of a library on the way from a receiver to a stored value: its
-// path, and the library's module. The zero value stands for the user's own types.
+// libraryUse says where a stored value lies in the types of libraries. path leads from the receiver
+// to the outermost such type, which the user can replace. module has the innermost one, which may
+// be of another library. The zero value stands for the user's own types.
 type libraryUse struct{ path, module string }
 
 // privateFields returns the sorted names of a struct's unexported fields with data. It returns none
@@ -94,24 +95,29 @@ func usesModule(uses []libraryUse, module string) bool {
 // have changed it.
 func (c *comparison) libraryAt(p pathPair) libraryUse {
 	old, now := c.Types[p.old], c.Types[p.now]
-	hasSameName := now.ID != "" && old.Text == now.Text
+	isSameNamedType := now.ID != "" && old.Text == now.Text
 	switch {
-	// The rules for libraries concern only stored fields, and not arguments or results. Protobuf
-	// messages have rules of their own. A named type without a module is not from a library.
-	case c.forArguments, old.Message, now.Message, hasSameName && now.Module == "":
+	case c.forArguments: // the rules for libraries concern only stored fields
 		return libraryUse{}
-	case now.Kind == schema.KindInterface && hasSameName && old.Version == now.Version: // it can hold the user's types
+	case old.Message, now.Message: // protobuf messages have rules of their own
 		return libraryUse{}
-	case hasSameName && p.library.module == "": // the outermost type of a library
+	case !isSameNamedType: // an unnamed or renamed type belongs to the type that contains it
+		return p.library
+	case now.Module == "": // it is not from a library
+		return libraryUse{}
+	case now.Kind == schema.KindInterface && old.Version == now.Version:
+		// The library was not upgraded, so a change comes from the user's types in the interface.
+		return libraryUse{}
+	case p.library.module == "": // the outermost type of a library
 		return libraryUse{path: p.path, module: now.Module}
-	case hasSameName: // inside another type of a library
+	default: // inside another type of a library
 		return libraryUse{path: p.library.path, module: now.Module}
 	}
-	return p.library
 }
 
 // compareWithLibraries calls comparePair. For a type of a library, which the user cannot edit, it
-// replaces the refusals by advice on upgrading, and also refuses new private fields.
+// replaces the refusals by advice on upgrading, and also refuses new private fields. Any change of
+// their names counts as that, unless comparePair has refused the pair already.
 func (c *comparison) compareWithLibraries(p pathPair) {
 	refusalsBefore, queuedBefore := len(c.refusals), len(c.queue)
 	c.comparePair(p)

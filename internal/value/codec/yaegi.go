@@ -12,8 +12,8 @@ import (
 
 // Boxer is the Engine for yaegi v0.16. For a value of an interpreted type, yaegi stores one of two
 // structs in an interface:
-//   - A box, also called a stand-in, has the value and a node of the syntax tree that knows the
-//     type. It serves for empty interfaces and for those that cells declare.
+//   - A box has the value and a node of the syntax tree that knows the type. IsStandIn recognises
+//     a box. It serves for empty interfaces and for those that cells declare.
 //   - A wrapper has the value and its methods, but not its type. It serves for the interfaces of
 //     the standard library.
 //
@@ -34,18 +34,21 @@ type Boxer struct {
 	// Wrap returns the content that the interpreter makes when v, of static type t, is assigned
 	// to an interface of the standard library.
 	Wrap func(iface, t types.Type, v reflect.Value) (reflect.Value, error)
-	// The engine can add a layer of its own around the interpreter's content of an interface. Open
-	// removes that layer, and reports whether the restored value will differ for that reason. Close
-	// adds the layer to the content of an empty interface. Both can be nil.
-	Open  func(content reflect.Value) (inner reflect.Value, differs bool)
+	// farm's engine can add a layer to yaegi's content of an interface, such as a tag with the name
+	// of the value's type, which yaegi would forget. Open removes that layer. differs reports that
+	// the name is lost with the tag, so that the restored value will lack it. Open can be nil.
+	Open func(content reflect.Value) (inner reflect.Value, differs bool)
+	// Close tags a decoded box for an empty interface. unboxed says that the value was stored
+	// without a box; the tag keeps that fact for Unboxed. Close can be nil.
 	Close func(t types.Type, content reflect.Value, unboxed bool) reflect.Value
-	// Unboxed reports whether a worker of an earlier release would hold the content of an empty
-	// interface without a box. The encoding then has the type of the value, but does not ask for a
-	// box. When the value is decoded, Close gets true as its argument unboxed. Unboxed can be nil.
+	// Unboxed reports whether a worker of an earlier release, which has no tags, would hold the
+	// content of an empty interface without a box. Such workers must be able to read the value, so
+	// it is stored without a box, and sometimes without the name of its type (see omitsTypeName).
+	// Unboxed can be nil.
 	Unboxed func(content reflect.Value) bool
-	// Aliased is set if a value in an interface is also the memory of a variable. The interpreter
-	// does not always copy a value that is assigned to an interface. The encoding has a separate
-	// copy, as Go requires, so the restored state differs from the one in memory.
+	// Aliased is set if the restored state will differ from the one in memory. The main cause is a
+	// value in an interface that is also the memory of a variable: yaegi does not always copy such
+	// a value, but the encoding does, as Go requires. The other cause is a lost name of a type.
 	Aliased bool
 
 	donors map[string]reflect.Value // the results of Donor, by the id of the type
@@ -145,7 +148,7 @@ func (b *Boxer) parseType(text string) types.Type {
 	} else if o, isType := types.Universe.Lookup(name).(*types.TypeName); isType {
 		t, _ = o.Type().(*types.Basic)
 	}
-	if t == nil || reflect.ValueOf(t).IsNil() {
+	if t == nil || reflect.ValueOf(t).IsNil() { // a failed assertion above leaves a nil *types.Basic
 		return nil
 	}
 	if pointer {
@@ -240,7 +243,8 @@ func pointeeSupported(t types.Type, rt reflect.Type) bool {
 }
 
 // partFitsWrapped reports whether rt can be the part that the interpreter keeps of a struct: its
-// last field that is not a nil interface.
+// last field that is not a nil interface. Only the very last field is examined. If that is an
+// interface, it can hold anything or be nil, so any rt counts as fitting.
 func partFitsWrapped(t types.Type, rt reflect.Type) bool {
 	s, ok := t.Underlying().(*types.Struct)
 	if !ok {
@@ -261,7 +265,7 @@ func (b *Boxer) Box(iface types.Type, rt reflect.Type, t types.Type, v reflect.V
 		}
 		return b.Wrap(iface, t, v)
 	}
-	const storedUnboxed = false
+	const storedUnboxed = false // decoder.boxIfDeclared handles the other values
 	return b.box(rt, t, v, storedUnboxed)
 }
 

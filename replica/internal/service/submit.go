@@ -75,7 +75,7 @@ func (s *Service) completeSubmit(cmd *record.Submit, req *api.Submit, by string)
 		s.store.FSM.View(func(state *scheduler.State) { state.SetDetached(cmd) })
 	}
 	if req.NoReceipt && req.Namespace != "" {
-		// The flag is set only if the farm keeps receipts at all.
+		// A task can do without its receipt only in a farm that keeps receipts at all.
 		s.store.FSM.View(func(state *scheduler.State) { cmd.Naming.NoReceipt, _ = state.Ledgers().AreKept() })
 	}
 	cmd.Follows, cmd.Step = req.Follows, req.Step
@@ -103,7 +103,9 @@ func (s *Service) wouldReuseLost(cmd *record.Submit, by string) bool {
 	return earlier != nil && (s.values.IsLost(earlier.OutputFiles()) || s.values.IsLost(earlier.LargeResult))
 }
 
-// submitAndWait submits a task and calls the given function when the task has finished.
+// submitAndWait submits a task and calls the given function when the task has finished. The task
+// is a client's submission, or a change of namespaces that this node has built from a client's
+// request, such as a set, an import or a commit.
 //
 // The task can end before the result of the proposal arrives, so the waiter is registered first. It
 // is held until that result shows that the ID belongs to this work. Whoever removes the waiter
@@ -151,15 +153,19 @@ func (s *Service) submitAndWait(call *route.Call, cmd *record.Submit, then func(
 
 // handleNoTask continues a call of submitAndWait whose proposal has failed or has created no task.
 func (s *Service) handleNoTask(call *route.Call, cmd *record.Submit, result record.Result, err error) {
-	// Chunks that this node has uploaded for its own change can be uploaded again. Such a change
-	// is not of the kind Run, and is not an import that restores timers from a backup.
+	// For a change that it has built, this node has uploaded the chunks, and uploads them again if
+	// the call starts anew. But a task of the kind Run has its chunks from the client, and so do
+	// the timers that an import restores from a backup.
 	ownChunksExpired := result.Code == record.Missing && cmd.Kind != record.Run && cmd.Timers == nil
+	// This node builds the set of a variable only if that set has no receipt. If one has appeared
+	// since the node looked, a new start finds it, and answers from it.
+	receiptChanged := result.Code == record.Stale
 	switch {
 	case err != nil:
 		s.router.Retry(call, err)
 	case result.Code == record.Duplicate: // Detail names another task that holds the unique key
 		s.waitForKeyOwner(call, cmd, result.Detail)
-	case result.Code == record.Stale, ownChunksExpired: // Stale means that a set has got a receipt meanwhile
+	case receiptChanged, ownChunksExpired:
 		s.router.Forward(call) // start again
 	default:
 		s.waitForRoomOrRefuse(call, result)

@@ -20,13 +20,13 @@ import (
 //
 // Deterministic code would hide a mixture of two attempts. So each part pays a random amount to
 // another member, and the total must stay 0. The tasks of such a loop can be repeated and can
-// vanish, so the checker has no model of them. It compares the namespaces with the content that
-// they have in an unbroken loop: one that runs without faults.
+// vanish, so the checker does not predict them, but learns of them from the state. It compares the
+// namespaces with the content that they have in an unbroken loop: one that runs without faults.
 
 const (
 	intervalLoopID    = "plate" // no other step shares its namespaces
-	intervalLoopGroup = "pqrs"
-	newsReceiver      = "z" // gets a message from the first member in each round that newsEvery divides
+	intervalLoopGroup = "pqrs"  // each letter is the name of a namespace
+	newsReceiver      = "z"     // gets a message from the first member in each round that newsEvery divides
 	newsEvery         = 9
 	thankEvery        = 2 // greetings are answered in each round that it divides
 	// In the rounds that timeoutEvery divides, a message has a timeout. That option ends the
@@ -55,7 +55,9 @@ func (w work) isOfIntervalLoop() bool {
 
 // addIntervalLoop adds the loop, and a user who interrupts it and works in its namespaces.
 func (p *planner) addIntervalLoop() {
-	open := Event{At: p.randomTime() / 8, Do: doStep, ID: intervalLoopID, NS: intervalLoopGroup[p.intN(3):], N: int64(10 + p.intN(30))}
+	start := p.randomTime() / 8
+	group := intervalLoopGroup[p.intN(3):] // two to four members
+	open := Event{At: start, Do: doStep, ID: intervalLoopID, NS: group, N: int64(10 + p.intN(30))}
 	for i := range 1 + p.intN(4) {
 		p.add(open)
 		open.At += p.randomTime() / 5
@@ -82,7 +84,7 @@ func (p *Plan) storeEvery() time.Duration {
 	if p.hasOnlyPlannedEnds() {
 		return time.Hour
 	}
-	return p.Task * time.Duration(10+p.Seed%3*100)
+	return p.Task * time.Duration(10+p.Seed%3*100) // as long as 10, 110 or 210 tasks
 }
 
 // workingCopyLimits returns the memory of each worker. In a quarter of the plans, the variables of
@@ -245,8 +247,9 @@ func unbrokenNews(rounds int) (tags string) {
 // hasStoreIntervals reports whether a step is the interval loop. s can be nil.
 func (s *expectedStep) hasStoreIntervals() bool { return s != nil && s.id == intervalLoopID }
 
-// findIntervalTasks adds the tasks that the loop has created in a command. Some may have ended
-// already.
+// findIntervalTasks adds the tasks that the loop has created in a command to the checker's tasks
+// and to its step, because the checker cannot predict them. A task that has ended already shows
+// only in the effects.
 func (c *checker) findIntervalTasks(effects []record.Effect) {
 	step := c.steps[intervalLoopID]
 	if step == nil {
@@ -280,8 +283,6 @@ func (c *checker) checkIntervalLoop(step *expectedStep) {
 		c.adoptNamespace(name)
 	}
 	got := c.state.StepInfo(step.id, nil)
-	// No earlier loop has had this ID.
-	isFirstRun := slices.IndexFunc(c.allSteps, (*expectedStep).hasStoreIntervals) == slices.Index(c.allSteps, step)
 	if got == nil || step.isGivenUp() {
 		return
 	}
@@ -299,11 +300,15 @@ func (c *checker) checkIntervalLoop(step *expectedStep) {
 	}
 	c.world.stats.lostIntervals += int(got.Losses) - step.loop.losses
 	step.loop.round, step.loop.losses = int(got.Done), int(got.Losses)
+	// A later loop with the same ID begins with the variables that the first has left.
+	isFirstRun := slices.IndexFunc(c.allSteps, (*expectedStep).hasStoreIntervals) == slices.Index(c.allSteps, step)
+	// A store can take several log entries to commit, and some namespaces are then ahead of Done.
 	isCommitting := got.Storing && got.Cells == 0 // Cells counts the live parts
 	if isFirstRun && !isCommitting {
-		// Only an ordinary round commits each call, so that some calls of the next round can show.
-		isExact := got.RunningRound == got.Done || c.hasOpenStoreInterval(step)
-		c.compareWithUnbroken(step, got.Done, isExact)
+		// An ordinary round commits each call, so the namespaces can show a part of that round.
+		isInOrdinaryRound := got.RunningRound != got.Done && !c.hasOpenStoreInterval(step)
+		c.compareWithUnbroken(step, got.Done, !isInOrdinaryRound)
+		c.checkIntervalIsUninterrupted(step)
 	}
 	if c.world.plan.undisturbed {
 		c.checkFailedLoop(step, got)
@@ -335,6 +340,11 @@ func (c *checker) compareWithUnbroken(step *expectedStep, done uint64, isExact b
 	if isExact && sum != 0 {
 		c.world.fail("stretch", "after %d stored rounds, the total is %d", done, sum)
 	}
+}
+
+// checkIntervalIsUninterrupted checks that no other work gets its turn in the loop's namespaces
+// during a store interval: the first task of each namespace queue must run on a working copy.
+func (c *checker) checkIntervalIsUninterrupted(step *expectedStep) {
 	if !c.hasOpenStoreInterval(step) {
 		return
 	}

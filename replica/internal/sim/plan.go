@@ -47,7 +47,7 @@ type Event struct {
 	Do  string        // one of the verbs below
 	Who string        // node or worker
 	ID  string        // task, job, queue or schedule
-	NS  string        // namespace of a task, or fold namespace of a job
+	NS  string        // namespace of a task, fold namespace of a job, or group of a step (a letter for each member)
 	Op  string        // operation of a task or queue
 	Job string
 	Arg string        // another namespace, or the key of an item

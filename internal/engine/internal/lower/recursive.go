@@ -22,7 +22,8 @@ func (l *lowerer) firstUses(names ...string) (code string) {
 		if !ok || !l.needsFirstUse(obj) {
 			continue
 		}
-		parts := reachableStructs(obj.Type()) // they can be declared later, and must come first
+		// The structs inside need their first uses before this one, even if they are declared later.
+		parts := reachableStructs(obj.Type())
 		// A struct that leads to fewer structs comes first, so each follows those that it mentions.
 		slices.SortStableFunc(parts, func(a, b types.Type) int { return len(reachableStructs(a)) - len(reachableStructs(b)) })
 		for i, t := range parts {
@@ -48,24 +49,31 @@ func (l *lowerer) localFirstUses(g *ast.GenDecl) (list []ast.Stmt) {
 // needsFirstUse reports whether a type is a struct that refers to itself and gets a first use.
 //
 // A struct gets none if it is linked with a recursive struct through a function type or the key of
-// a map. Yaegi repairs a placeholder in a function type by making the types in it again, and it
-// never repairs one in the key of a map, so the variable would do harm to both structs.
+// a map, as T is in
+//
+//	type T struct{ next *T }
+//	type U struct{ next *U; visit func(*T); seen map[*T]bool }
+//
+// Yaegi repairs a placeholder in a function type by making the types in it again, and never repairs
+// one in a key. So those fields would not get the run-time type that a first use has built, and
+// the two structs would disagree about it. Neither struct gets a first use.
 func (l *lowerer) needsFirstUse(obj *types.TypeName) bool {
-	if !refersOnlyToItself(obj) {
+	if !isAloneInItsCycle(obj) {
 		return false
 	}
-	others := slices.Collect(maps.Values(l.info.Defs))
+	declared := slices.Collect(maps.Values(l.info.Defs)) // includes obj, which can be linked with itself
 	for _, name := range l.pkg.Scope().Names() {
-		others = append(others, l.pkg.Scope().Lookup(name))
+		declared = append(declared, l.pkg.Scope().Lookup(name))
 	}
-	return !slices.ContainsFunc(others, func(other types.Object) bool {
+	return !slices.ContainsFunc(declared, func(other types.Object) bool {
 		_, isType := other.(*types.TypeName)
 		return isType && (linksBySignatureOrKey(obj.Type(), other.Type()) || linksBySignatureOrKey(other.Type(), obj.Type()))
 	})
 }
 
 // linksBySignatureOrKey reports whether t and the struct other both refer to themselves, and a
-// field of other leads to t through a function type or the key of a map.
+// field of other leads to t through a function type or the key of a map. If both are the same
+// struct, only a key counts: a field "map[*T]int" of T is a link, but a field "func(*T)" is not.
 func linksBySignatureOrKey(t, other types.Type) bool {
 	s, ok := other.Underlying().(*types.Struct)
 	if !ok || !leadsTo(s, other) || !leadsTo(t.Underlying(), t) {
@@ -100,9 +108,9 @@ func reachableStructs(from types.Type) []types.Type {
 	return list
 }
 
-// refersOnlyToItself reports whether a struct refers to itself, and no other struct that it
+// isAloneInItsCycle reports whether a struct refers to itself, and no other struct that it
 // mentions refers back to it.
-func refersOnlyToItself(obj *types.TypeName) bool {
+func isAloneInItsCycle(obj *types.TypeName) bool {
 	if _, isStruct := obj.Type().Underlying().(*types.Struct); !isStruct || obj.IsAlias() {
 		return false
 	}
