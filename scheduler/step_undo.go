@@ -48,8 +48,7 @@ func (s *State) changeStep(cmd *record.ChangeStep) record.Result {
 		step.Sealed = false
 		step.ResumeFrom = 0
 		s.steps.AbandonStoreInterval(step, s.Clock)
-		// The ID can run again only if the undo takes back nothing but failed parts.
-		step.TookBack = step.TookBack || step.IsLoop() || step.Live > 0 || len(loops.MembersToRestore(&s.namespaces, step)) > 0
+		step.TookBack = step.TookBack || undoUsesUpID(&s.namespaces, step)
 		if !step.IsLoop() {
 			step.UndoneBy = s.access.Actor
 		}
@@ -58,6 +57,13 @@ func (s *State) changeStep(cmd *record.ChangeStep) record.Result {
 		}
 	}
 	return record.Result{Code: record.OK}
+}
+
+// undoUsesUpID reports whether an undo keeps a step from running again with the same ID. An undone
+// loop never continues. A plain step can run again if the undo takes back only failed parts, which
+// have changed nothing.
+func undoUsesUpID(store *namespaces.Store, step *loops.Step) bool {
+	return step.IsLoop() || step.Live > 0 || len(loops.MembersToRestore(store, step)) > 0
 }
 
 // cutGrace is the time in which a round can still end by itself after CutRound. So a double click
@@ -209,8 +215,10 @@ func (s *State) cancelTasksOf(step *loops.Step) {
 		}
 		s.entryWork.Spend(record.Stepping, task)
 		switch {
-		// The message fails, because the status would not show a cancellation.
 		case task.State == record.Queued && step.UndoKeeps(task, s.tasks, s.Level):
+			// The undo keeps this message, because it does not restore the sender. But the message
+			// may not go on (OutlastsUndo), because it would change a restored member. It fails, so
+			// that the user can retry it: "farm status" shows failed tasks, but no cancelled ones.
 			s.fail(task, source.Dependency, "an undo has restored the receiver but not the sender: retry the message if it is still wanted")
 		case !task.State.Final():
 			s.cancelTask(task)
@@ -240,18 +248,19 @@ func (s *State) releaseMessagesOf(step *loops.Step) {
 	}
 }
 
-// removeFailed removes a failed task of a step that ends. A message stays if the undo does not
-// restore its sender. A message beyond the patterns of the undo's token stays too, like the step's
-// other changes outside its group.
+// removeFailed removes a failed task of a step that ends, unless the task must stay.
 func (s *State) removeFailed(step *loops.Step, task *record.Task) {
-	if step.UndoKeeps(task, s.tasks, s.Level) {
+	if step.UndoKeeps(task, s.tasks, s.Level) { // a message whose sender the undo does not restore
 		step.KeepFailed(task, s.rec)
 		return
 	}
+	// The token that has ordered the undo can be limited to some namespaces. A message that it may
+	// not remove stays, like the step's other changes outside its group.
 	if s.permitsWork(step.UndoneBy, &record.RemoveTask{ID: task.ID}).Code != record.OK {
 		return
 	}
-	if task.Source() == source.Request { // its reply joins the step, and so ends with it
+	if task.Source() == source.Request {
+		// The waiting reply becomes a live task of the step, so that endTasksOf ends it too.
 		s.linkReply(s.tasks.Live(task.Binding().Reply), task)
 	}
 	step.TookBack = step.TookBack || !task.IsPart()

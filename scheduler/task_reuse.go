@@ -58,6 +58,8 @@ func (s *State) submitReusing(cmd *record.Submit, earlier, replaced *record.Task
 	// holds none.
 	task.Options.Attached = cmd.Options.Attached
 	task.Options.Released = cmd.Options.Attached != nil
+	// Any upload of the input was in vain, as for a repeated submission. This call ends the leases
+	// of its chunks, but only if Released is set.
 	s.blobs.DropRepeatedInput(task, cmd)
 	s.jobs.ReuseResult(earlier, task, s.Level)
 	s.finish(task, record.Succeeded, bytes.Clone(earlier.Outcome))
@@ -74,8 +76,8 @@ func (s *State) WouldReuse(cmd *record.Submit, by string) *record.Task {
 	return s.reusableFor(s.withProgram(cmd, nil /* parent */).WithWholeFingerprint(s.jobs.FindOpen(cmd.Job), by, s.Level))
 }
 
-// Superseded reports whether a later task with the same work has ended the reuse of a successful
-// one.
+// Superseded reports whether the result of a successful task is no longer offered for reuse,
+// usually because a later task with the same work has run.
 func (s *State) Superseded(task *record.Task) bool {
 	if !task.Reusable() {
 		return false
@@ -84,9 +86,14 @@ func (s *State) Superseded(task *record.Task) bool {
 	if slices.Contains(ids, task.ID) {
 		return false
 	}
-	// A listed task that has its result from the same run does not supersede this task.
+	if len(ids) == 0 { // a later run has left no reusable result, or the listed tasks were removed
+		return true
+	}
+	// The list has only the newest tasks, so it can have dropped this task and still offer its
+	// result. It has then dropped the task that has run too, which is the oldest. All listed tasks
+	// share one result, so the first speaks for all.
 	run := cmp.Or(task.ReusedFrom(), task.ID)
-	return len(ids) == 0 || s.Task(ids[0]).ReusedFrom() != run
+	return s.Task(ids[0]).ReusedFrom() != run
 }
 
 // passesKey reports whether a task that is about to succeed gives its unique key to a subtask.

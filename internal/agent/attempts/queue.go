@@ -70,6 +70,7 @@ func (q *slotQueue) first() *Attempt {
 	return nil
 }
 
+// filter drops the candidates that keep rejects, and compacts the queue.
 func (q *slotQueue) filter(keep func(candidate) bool) {
 	kept := q.candidates[:0]
 	for _, c := range q.candidates[q.head:] {
@@ -92,6 +93,7 @@ func (t *Tracker) enqueue(ns *CachedNamespace) {
 	}
 }
 
+// pushNew adds a candidate at the end of a queue, with the next number of arrival.
 func (t *Tracker) pushNew(q *slotQueue, c candidate) {
 	t.lanes.arrivals++
 	c.arrival = t.lanes.arrivals
@@ -127,7 +129,9 @@ func (t *Tracker) next(q *slotQueue) *Attempt {
 	}
 }
 
-// Requeue puts an attempt from Next back to the front of the slot queue.
+// Requeue puts an attempt from Next back into its slot queue. The attempt goes to the front if there
+// is room, as there is right after Next. It can go to the end if pushBack or filter has compacted
+// the queue since. The order within a namespace stays in either case.
 func (t *Tracker) Requeue(a *Attempt) {
 	if ns := a.Namespace; ns != nil {
 		ns.waitsIn = t.queueFor(a)
@@ -173,10 +177,13 @@ func (t *Tracker) Unstart(a *Attempt, now time.Time) {
 }
 
 // ReturnWaiting returns the attempts that have waited for an ordinary slot since before a time. The
-// zero time means all. All attempts of a namespace are returned together, because they cannot run
-// elsewhere while earlier ones are here. A large namespace also waits for the time that its move
-// would take. A working copy cannot move, so its attempts wait without a limit, also during a
-// drain.
+// zero time makes every attempt late. All attempts of a namespace are returned together, because
+// they cannot run elsewhere while earlier ones are here. A large namespace also waits for the time
+// that its move would take.
+//
+// A working copy cannot move, so returning its attempts costs the loop its unstored rounds. These
+// attempts stay however late they are, with two exceptions. Outside a drain, the zero time returns
+// them. During a drain, which waits for the loop's store, only DropsWorkingCopies does.
 func (t *Tracker) ReturnWaiting(before time.Time) {
 	t.returnLateInLanes(before)
 	if !t.Draining {
@@ -198,9 +205,11 @@ func (t *Tracker) ReturnWaiting(before time.Time) {
 // isLate reports whether a wait has begun before a time. The zero time makes every wait late.
 func isLate(since, before time.Time) bool { return before.IsZero() || since.Before(before) }
 
-// returnLate is the part of ReturnWaiting for the candidates of one queue. The first owedSlots
-// candidates only wait for slots that store intervals have borrowed, so these candidates get
-// laneWait as extra time.
+// returnLate is the part of ReturnWaiting for the candidates of one queue.
+//
+// Store intervals can borrow idle slots, and give them back when their attempts end (see lanes.go).
+// owedSlots is the number of such slots that are due to this queue. As many of its first candidates
+// will soon start, so they may wait longer, by laneWait.
 func (t *Tracker) returnLate(q *slotQueue, before time.Time, owedSlots int) {
 	takeLaneWait := func() time.Duration {
 		if owedSlots <= 0 {
@@ -240,6 +249,8 @@ func (t *Tracker) returnLate(q *slotQueue, before time.Time, owedSlots int) {
 // mayGoOnWaiting reports whether ReturnWaiting leaves a namespace that can start in its slot queue.
 func (t *Tracker) mayGoOnWaiting(ns *CachedNamespace, before time.Time, extraWait time.Duration) bool {
 	first := ns.queue[0]
+	// The first attempt can be newer than the namespace's place in the queue, or older. The wait for
+	// a slot begins with the later of the two.
 	if !isLate(ns.queuedAt.Add(extraWait), before) || !isLate(first.Arrived.Add(extraWait), before) {
 		return true
 	}

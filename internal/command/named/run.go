@@ -127,23 +127,26 @@ func (r *Run) hasChangedCommonFile(name *api.NamedFile, before, after observatio
 	return name.Common && !name.Appended && isFile && (changedEarlier || after.state != before.state)
 }
 
-// isUnsteady reports whether the command may have read the earlier content of a name that has
-// changed during the run, as when a script is edited meanwhile. The state after the run then does
-// not prove that the result is up to date.
+// isUnsteady reports whether a name that has changed during the run counts as an input of that run,
+// as a script does that is edited meanwhile. The state after the run then does not prove that the
+// result is up to date, so the result is not reused. A name that counts as an output is steady.
 func (r *Run) isUnsteady(name *api.NamedFile, before, after observation) bool {
 	_, wasFile := before.files[shell.Join(r.view.folder, name.Path)]
-	wasDeclaredFile := name.Declared && wasFile
-	// Appended means that the line opens the file with >>, which keeps its earlier content. Common
-	// means that all inputs of the job name the file, and Declared that the user calls it an input.
-	appendsAlone := name.Appended && !name.Common
-	if appendsAlone || before.tooLarge || wasDeclaredFile {
-		return true
-	}
 	isMadeByJob := name.Common && wasFile && name.State == missingState() // the client has found no file
-	// The file collects the outputs of all inputs, so another run would add its output twice.
-	if name.Appended || isMadeByJob {
+	switch {
+	case before.tooLarge: // its earlier files are unknown, so any of them may have been read
+		return true
+	case name.Declared && wasFile: // the user calls this very file an input
+		return true
+	case name.Appended && !name.Common:
+		// The line opens a file of its own with >>, so what it leaves depends on the earlier content.
+		return true
+	case name.Appended, isMadeByJob:
+		// All inputs of the job name the file, which collects their outputs. So it changes during
+		// every run, and as an input it would make the whole job run again, and add its outputs twice.
 		return false
 	}
+	// Judge each file by itself. Even in a declared folder, the command need not read all files.
 	for file, old := range before.files {
 		state, remains := after.files[file]
 		mayBeRead := name.Declared // without a watch, only a declared file counts as read

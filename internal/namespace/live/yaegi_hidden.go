@@ -17,7 +17,8 @@ import (
 //
 // As in yaegi_doubts.go, pos is the position in the cell, and operation names the operation in the
 // refusal. A form is a run-time type, which several declared types can share. A box is the wrapper
-// that records the declared type of a value in an interface (see yaegi_boxes.go).
+// that records the declared type of a value in an interface (see yaegi_boxes.go). A method is
+// borrowed if the form has it, and the declared type does not.
 
 // refuseHidden refuses a result for which compiled code may see other methods or fields than the
 // named type has.
@@ -60,17 +61,18 @@ func (h *interpreterHost) doubtBoxes(v any, pos, operation string, u use) {
 	followsPointers := isJSON // package fmt prints a nested pointer as an address
 	eachBox(v, followsPointers, func(b box) {
 		t := h.anyTypeOf(b)
-		isLocal := h.typeOf(b) == nil
+		isLocal := h.typeOf(b) == nil // only the code of this run knows the type
 		if t == nil || isNilOrEmpty(b.value) {
 			return
 		}
 		_, isBasic := t.Underlying().(*types.Basic)
 		// For fmt, withoutBorrowedText converts a basic value to a predeclared type.
 		isConverted := isBasic && !isJSON
-		borrows := !isConverted && u.callsBorrowedMethod(t, reflect.TypeOf(b.value), 0)
-		missesMethod := u == encodeUse && missesIsZero(t)
-		callsMethod := !isJSON && printsUnexported(t, reflect.ValueOf(b.value), false, 0)
-		if borrows || missesMethod || callsMethod || (isLocal && u.dependsOnType(t)) {
+		// Each of these is a way in which the result would differ from that in Go.
+		callsMethodThatTypeLacks := !isConverted && u.callsBorrowedMethod(t, reflect.TypeOf(b.value), 0)
+		skipsIsZero := u == encodeUse && missesIsZero(t)
+		callsMethodOfUnexportedField := !isJSON && printsUnexported(t, reflect.ValueOf(b.value), false, 0)
+		if callsMethodThatTypeLacks || skipsIsZero || callsMethodOfUnexportedField || (isLocal && u.dependsOnType(t)) {
 			h.refuseHidden(pos, operation, h.nameOf(b))
 		}
 	})
@@ -99,7 +101,7 @@ func (h *interpreterHost) doubtTemplate(v any, pos string) {
 // printedMethods has the interfaces whose methods package fmt calls.
 var printedMethods = []reflect.Type{reflect.TypeFor[error](), reflect.TypeFor[fmt.Stringer](), reflect.TypeFor[fmt.Formatter]()}
 
-// calledMethods has the interfaces whose only method compiled code calls for a use.
+// calledMethods has, for each use, the interfaces that compiled code looks for. Each has one method.
 var calledMethods = map[use][]reflect.Type{
 	printUse:      printedMethods,
 	fieldNamesUse: printedMethods,
@@ -160,32 +162,44 @@ func (h *interpreterHost) withoutBorrowedText(b box) (_ any, ok bool) {
 	return nil, false
 }
 
-// doubtAfterRun returns the refusal of a use that the host could not examine while the code ran, or
-// nil.
+// doubtAfterRun makes the checks that must wait for the end of a run, and returns a refusal or nil.
 func (h *interpreterHost) doubtAfterRun() error {
-	var positions []string
-	var entered map[reflect.Type]map[string]bool // names of the types that were put into interfaces
-	var forms []reflect.Type
+	var keyPositions []string
+	var entered map[reflect.Type]map[string]bool // by form: the names of the types that the run has put into interfaces
+	var existing []reflect.Type                  // the forms of the values without tags that the variables had before
 	h.withTags(func(t *tagTable) {
-		positions, entered = t.unseenKeyPositions, maps.Clone(t.entered)
-		forms = slices.Collect(maps.Keys(t.existing.forms))
+		keyPositions, entered = t.unseenKeyPositions, maps.Clone(t.entered)
+		existing = slices.Collect(maps.Keys(t.existing.forms))
 	})
-	forms = slices.AppendSeq(forms, maps.Keys(entered))
-	// The host could not examine the map keys at these positions, so any comparable form in an
-	// interface counts.
-	for _, pos := range positions {
-		for _, rt := range forms {
-			if !rt.Comparable() {
-				continue
-			}
-			if name := h.typeInDoubt(reflect.Zero(rt).Interface(), anyUse); name != "" {
-				return h.doubtRefusal(pos, "the use of a map key", whyUnknown(name))
-			}
+	if len(keyPositions) > 0 { // the check is the same for all positions, so a refusal names the first
+		if err := h.doubtUnseenKey(keyPositions[0], slices.AppendSeq(existing, maps.Keys(entered))); err != nil {
+			return err
 		}
 	}
-	// Keep only the forms whose types a later cell could not know.
+	return h.doubtStoredValues(entered)
+}
+
+// doubtUnseenKey returns the refusal of a map key that the host could not examine, or nil. The key
+// can have had any comparable form among those that occur in interfaces.
+func (h *interpreterHost) doubtUnseenKey(pos string, forms []reflect.Type) error {
+	for _, rt := range forms {
+		if !rt.Comparable() {
+			continue
+		}
+		if name := h.typeInDoubt(reflect.Zero(rt).Interface(), anyUse); name != "" {
+			return h.doubtRefusal(pos, "the use of a map key", whyUnknown(name))
+		}
+	}
+	return nil
+}
+
+// doubtStoredValues returns a refusal if a variable would store a value without the name of its
+// type, and a later cell could not notice that. It deletes the harmless forms from entered.
+func (h *interpreterHost) doubtStoredValues(entered map[reflect.Type]map[string]bool) error {
 	maps.DeleteFunc(entered, func(rt reflect.Type, names map[string]bool) bool {
-		return len(typesOfForm(h.declared.Load().Scope(), rt, 0)) > 0 || h.keepAllNames(names)
+		// A later cell has its own doubts about a value with the form of a declared type.
+		isCheckedLater := len(typesOfForm(h.declared.Load().Scope(), rt, 0)) > 0
+		return isCheckedLater || h.areStoredWithNames(names)
 	})
 	if lost := h.storedWithoutName(entered); len(lost) > 0 {
 		return h.doubtRefusal("", "this value in an interface of a variable", "would store the type "+slices.Min(lost)+" without its name")
@@ -193,8 +207,8 @@ func (h *interpreterHost) doubtAfterRun() error {
 	return nil
 }
 
-// keepAllNames reports whether variables store the names of all these types.
-func (h *interpreterHost) keepAllNames(names map[string]bool) bool {
+// areStoredWithNames reports whether variables store the names of all these types.
+func (h *interpreterHost) areStoredWithNames(names map[string]bool) bool {
 	for name := range names {
 		if t := h.typeNamed(name); t == nil || !keepsName(t) {
 			return false
@@ -212,6 +226,8 @@ func (h *interpreterHost) storedWithoutName(forms map[reflect.Type]map[string]bo
 	s := interfaceSearch{visit: func(slot reflect.Value, _ bool) {
 		b, _ := openBox(slot.Interface())
 		for name := range forms[reflect.TypeOf(b.value)] {
+			// The value has this type if its box says so, and may have it if it has no box. The box
+			// does not save the name, because the variable is stored without it.
 			if h.nameOf(b) == name || (isBare(slot.Interface()) && h.mayLackTag(name, b.value)) {
 				lost = append(lost, name)
 			}

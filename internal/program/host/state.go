@@ -35,20 +35,27 @@ type state struct {
 	*gotypes.Receiver
 	gauge     *gcpace.Gauge         // of the process; can be nil
 	units     map[string]codec.Unit // by the first name of each unit
-	adopted   []string              // fields that the namespace's declaration of the struct has lacked
+	adopted   []string              // fields that were not in the struct's last declaration, and take over any variable of their name
 	bound     int                   // number of types that the last FrameBind has described
 	failed    bool                  // the last call has stored nothing, so the fields can differ from the units
 	othersRan bool                  // methods of other namespaces have run since the last call, and could have changed the fields
 
 	isDeployed bool // the object belongs to a deployment
 
-	instances []string // generic types that the namespace keeps; Receiver is made for them
-	// replan builds a Receiver for other instances of generic types. The result is a sample, whose
-	// method At gives the Receiver for the struct of this object.
+	// instances names the instantiated generic types, such as List[int], that the namespace keeps.
+	// The codec of Receiver knows these types.
+	instances []string
+	// replan returns a Receiver whose codec knows other such types. It has a zero struct of its own,
+	// and its method At gives the Receiver for the struct of this object.
 	replan func(instances []string) (*gotypes.Receiver, error)
 
-	// converted has the hashes of the units that differ from their stored form as soon as they are
-	// decoded, by their first names. It is nil after a decoding and during a call.
+	// A new version of a field's type can make a unit differ from its stored form although no method
+	// has changed it. converted has the hashes of such units, by their first names, so that a read
+	// is not blamed for the difference (see reads.go). It has three states:
+	//
+	//	nil            not known: after a decoding, and during a call
+	//	filled         prepareComparison has computed it before a read
+	//	noConversions  a call has stored all fields, so none differs
 	converted map[string]unitHash
 
 	servesReads bool           // the receiver has the caches of the reads, and not of the calls
@@ -76,6 +83,9 @@ func reportWhole(w changes.Whole) {
 // another goroutine could be changing them, so the codec then learns only the pointers that they
 // had after init.
 func registerGlobals(r *gotypes.Receiver, quiet bool) {
+	// A loaded field would point to a copy, and no longer to what the variable points to. The author
+	// of the methods can avoid that for the variables of their own package, so it is an error there.
+	// The variables of other packages only cause a warning.
 	for name, pointer := range globals {
 		if !strings.Contains(name, ".") { // a variable of the package with the methods
 			r.RefuseGlobal(name, pointer)
@@ -150,11 +160,11 @@ func (s *state) useInstances(instances []string, stale map[string]bool) error {
 	if slices.Equal(instances, s.instances) {
 		return nil
 	}
-	sample, err := s.replan(instances)
+	planned, err := s.replan(instances)
 	if err != nil {
 		return err
 	}
-	r := sample.At(s.Pointer) // the caller of the method has this address
+	r := planned.At(s.Pointer) // the caller of the method has this address
 	r.Tracker.Notes = s.Tracker.Notes
 	s.Receiver = r
 	s.instances = instances
@@ -235,6 +245,8 @@ func (s *state) receive(stale map[string]bool, mustAsk bool) bool {
 	if err == nil && len(reply) == 0 {
 		return false
 	}
+	// If the worker has answered with an error, the reply is nil. ReadField then fails, so the
+	// process ends with the error of ReadField, and not with that of the worker.
 	field, err := protocol.ReadField(reply)
 	if err != nil {
 		exitOnPipeError(err)
@@ -272,7 +284,8 @@ func (s *state) decode(stale map[string]bool) error {
 	for _, u := range units {
 		s.gauge.BeforeLoading(len(u.Data))
 		began := time.Now()
-		// An adopted field also takes a value of another type, if it can hold that without a loss.
+		// A cell may have declared the variable of an adopted field with another type. The field
+		// takes that value if it can hold it without a loss.
 		mayConvert := slices.Contains(s.adopted, u.Names[0])
 		if err := s.Decode(u, mayConvert); err != nil {
 			const remedy = "keep the old field beside a new one, or discard its value with the type struct{} and the tag `farm:\"-\"`, " +

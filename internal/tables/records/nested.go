@@ -11,7 +11,7 @@ import (
 
 // appendJSON adds a valid JSON value to b, converted for a type. The value is a list or object in a
 // cell, a part of one, or a value that farm wrote. Each of its texts and numbers follows the rules
-// of a cell in quotation marks.
+// that appendCell has for a cell in quotation marks.
 func (c *converter) appendJSON(b, value []byte, t *Type) ([]byte, error) {
 	t = t.complete()
 	first := value[0]
@@ -29,10 +29,13 @@ func (c *converter) appendJSON(b, value []byte, t *Type) ([]byte, error) {
 		return c.appendMembers(b, value, t.Elem)
 	case isNested(value) && t.Kind == Any:
 		return c.appendMembers(b, value, t)
-	case isNested(value) && (t.readsOwnJSON() || !t.Kind.isScalar()):
-		// A map can still take a list of pairs here. Only a tuple looks at the number of members,
-		// so the count 0 refuses a tuple with fields.
-		if !t.readsOwnJSON() && !t.takesMembers(first == '{', 0) {
+	case isNested(value) && t.readsOwnJSON():
+		return append(b, value...), nil
+	case isNested(value) && !t.Kind.isScalar():
+		// Only two values can still fit, and both stay as they are: a list of pairs for a map, and a
+		// list for a tuple without fields. Only a tuple needs a count, so the members are not counted.
+		const tupleFields = 0
+		if !t.takesMembers(first == '{', tupleFields) {
 			return nil, fmt.Errorf("%s does not fit %s", quote(value), t.Name)
 		}
 		return append(b, value...), nil
@@ -56,7 +59,9 @@ func (c *converter) appendJSONCell(b, value []byte, t *Type) ([]byte, error) {
 		cell.Kind == TextCell && t.Kind == Bytes, // it is base64 already
 		cell.Kind == TextCell && t.Kind == String && !t.Quoted:
 		return append(b, value...), nil
-	case cell.Kind == TextCell && t.Quoted && t.isNumber(): // JSON has a decimal point
+	case cell.Kind == TextCell && t.Quoted && t.isNumber():
+		// The tag option "string" puts a JSON number into quotation marks. Read it as a number, so
+		// that the decimal sign of the column, which can be a comma, does not apply to it.
 		cell.Kind = NumberCell
 	}
 	return c.appendCell(b, cell, t)

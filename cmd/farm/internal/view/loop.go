@@ -37,6 +37,9 @@ type LoopJSON struct {
 	LastLoss      string  `json:"last_loss,omitempty" about:"cause of the newest loss"`
 	StoresBecause string  `json:"stores_because,omitempty" about:"reason why recent rounds were stored before their time"`
 
+	// The remaining fields come from the history of the loop. "farm status" (StatusJSON) omits them,
+	// except that its list finished_loops has FileBytes, FilesLostRound and OutputBytes. The about
+	// text of Value tells users so by position, so keep these three fields last.
 	Value          json.RawMessage `json:"value,omitempty" about:"newest value of the first namespace's cell. The status lacks the fields from here on, except for the last three in finished_loops"`
 	ValueShown     string          `json:"value_shown,omitempty" about:"text in place of a value that is long, or that JSON cannot represent"`
 	ValueRound     int             `json:"value_round,omitempty" about:"round of that value"`

@@ -204,25 +204,32 @@ func (c *comparison) compareStructToMap(from *types.Struct, to *types.Map) error
 	return nil
 }
 
-// compareStructs compares the struct of a result with that of the fold's parameter. The parameter
-// may omit fields of the result, or have further ones. If it does both, a name is probably
-// misspelt, and that is an error. The parameter may have fields that JSON cannot set, as long as
-// the result has no fields of these names.
+// compareStructs compares the struct of a result with that of the fold's parameter.
+//
+// The parameter may omit fields of the result. A further field of the parameter stays zero, which
+// gets a warning if that field is optional, or if the parameter reads the whole result. Otherwise
+// it is an error, because the field was probably meant for data that does not reach it.
+//
+// A field of the parameter that JSON cannot set is an error if it would miss the result's field of
+// the same name, or if JSON can set no field at all, so that the fold would get nothing.
 func (c *comparison) compareStructs(from, to types.Type) error {
-	// JSON has the given fields of the result, and can set the wanted fields of the parameter.
+	// The JSON of the result has the given fields, and lacks the withheld ones, such as unexported
+	// fields. JSON can set the wanted fields of the parameter, but no hidden or clashing ones.
 	given, withheld, _ := fieldsOf(from.Underlying().(*types.Struct))
 	wanted, hidden, clashing := fieldsOf(to.Underlying().(*types.Struct))
+	getsNothing := len(wanted) == 0
 	for _, f := range slices.Concat(hidden, clashing) {
 		wouldMissData := findField(slices.Concat(given, withheld), f.name) != nil && findField(wanted, f.name) == nil
-		if f.name != "_" && (len(wanted) == 0 || wouldMissData) {
+		if f.name != "_" && (getsNothing || wouldMissData) {
 			return fmt.Errorf("the results reach it as JSON, which cannot set the field %s of %s", f.Name(), typeName(to))
 		}
 	}
 	isUnread := func(f field) bool { return findField(wanted, f.name) == nil }
-	readsAll := len(given) > 0 && len(withheld) == 0 && !slices.ContainsFunc(given, isUnread)
+	// Nobody can read the whole result if its JSON is empty or lacks some of its fields.
+	readsWholeResult := len(given) > 0 && len(withheld) == 0 && !slices.ContainsFunc(given, isUnread)
 	for _, f := range wanted {
 		source := findField(given, f.name)
-		if source == nil && (readsAll || f.isOptional) {
+		if source == nil && (readsWholeResult || f.isOptional) {
 			c.warn("the field %s of %s stays zero", f.Name(), typeName(to))
 			continue
 		}

@@ -13,7 +13,7 @@ import (
 	"farm/internal/program/protocol"
 )
 
-// maxExample is the greatest length of the name of a file in HOME that a report has, in bytes.
+// maxExample is the length in bytes to which CountHome clips the name in Created.Example.
 const maxExample = 512
 
 // Names of the folders for HOME and TMPDIR.
@@ -67,8 +67,11 @@ func (f *Folder) reusableInTemp() map[string]*placedFile {
 }
 
 // CountHome adds to files.Count the files below the folder of MakeHome that are new or have changed
-// since its last call, except for caches and settings. One of these files replaces files.Example,
-// because the user has no flag that would keep a file in HOME.
+// since its last call, except for caches and settings.
+//
+// The warning about discarded files names one file, files.Example, and chooses its advice by that
+// name. A file in HOME replaces any earlier example, because the usual advice, --out-dir or
+// --keep-files, would not keep that file.
 func (f *Folder) CountHome(ctx context.Context, files *Created) {
 	h := &f.home
 	if now, err := stampAt(unix.AT_FDCWD, h.path); err != nil || now == h.emptyStamp {
