@@ -19,7 +19,6 @@ import (
 )
 
 func TestCommandLineCompletions(t *testing.T) {
-	tier.Nightly(t)
 	f := newFakeFarm(t)
 	f.vars["alpha"], f.vars["alpine"], f.vars["beta"] = map[string]string{"x": "1"}, map[string]string{}, map[string]string{}
 	f.tasks["t1"] = &api.Task{Id: "t1", State: "running", Namespace: "beta"}
@@ -51,6 +50,7 @@ func TestCommandLineCompletions(t *testing.T) {
 		"help vers":                 "version",
 		"map --call F --in ":        "",
 		"map --format ":             "jsonl json csv tsv text xlsx parquet",
+		"scatter --format ":         "jsonl json csv tsv text xlsx parquet npy",
 		"nonsense ":                 "",
 	} {
 		args := strings.Split(line, " ")

@@ -70,8 +70,11 @@ const (
 )
 
 // Formats lists the names of the formats that a user can choose.
-func Formats() []string {
-	return []string{string(Lines), string(JSON), string(CSV), string(TSV), string(Text), string(XLSX), string(Parquet), string(NPY)}
+func Formats() []string { return append(RecordFormats(), string(NPY)) }
+
+// RecordFormats lists the names of the formats that have records. Jobs read only these.
+func RecordFormats() []string {
+	return []string{string(Lines), string(JSON), string(CSV), string(TSV), string(Text), string(XLSX), string(Parquet)}
 }
 
 // ReaderOptions describe a file. With the zero value, everything is detected.

@@ -7,13 +7,13 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/view/datafile"
-	"farm/internal/tables/records"
 )
 
-// DataFlags returns the flags that describe the format of data files.
-func DataFlags() []cli.Flag {
+// DataFlags returns the flags that describe the format of data files. formats has the names
+// that the verb can read.
+func DataFlags(formats []string) []cli.Flag {
 	return []cli.Flag{
-		&cli.StringFlag{Name: "format", Usage: "read the data as `FORMAT`: " + strings.Join(records.Formats(), ", ") + " (default: detected from the name and content of the file)"},
+		&cli.StringFlag{Name: "format", Usage: "read the data as `FORMAT`: " + strings.Join(formats, ", ") + " (default: detected from the name and content of the file)"},
 		&cli.StringFlag{Name: "sheet", Usage: "read the sheet `NAME` of a workbook (default: the only one that fits)"},
 		&cli.StringFlag{Name: "encoding", Usage: "read the data in `ENCODING`, such as windows-1252 (default: UTF-8 or UTF-16)"},
 		&cli.StringFlag{Name: "separator", Usage: "split the columns of a table at `SIGN`; the word tab means a tab (default: detected from the first rows)"},

@@ -173,8 +173,8 @@ var flagKinds = map[string]string{
 	"deploy label":    "label",
 	"task list state": "task state", "task retry state": "parked state",
 	"task remove state": "final state", "task cancel state": "live state",
-	"job list state": "job state",
-	"run after":      "job", "map after": "job", "cron add catch-up": "catch up", "deploy ns": "deployment",
+	"job list state": "job state", "map format": "job format", "run format": "job format",
+	"run after": "job", "map after": "job", "cron add catch-up": "catch up", "deploy ns": "deployment",
 }
 
 // fixedWords has the kinds whose words never change.
@@ -193,6 +193,7 @@ var fixedWords = map[string][]string{
 	"example":      manual.ExampleNames(),
 	"while":        {"queued", "running"},
 	"format":       records.Formats(),
+	"job format":   records.RecordFormats(),
 	"separator":    {"tab"},
 	"arch":         kinds.Architectures,
 }

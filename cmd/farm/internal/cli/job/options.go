@@ -15,6 +15,7 @@ import (
 	"farm/cmd/farm/internal/cli/work"
 	"farm/cmd/farm/internal/view/datafile"
 	"farm/cmd/farm/internal/view/usage"
+	"farm/internal/tables/records"
 	"farm/internal/work/kinds"
 	"farm/tasks"
 )
@@ -69,7 +70,7 @@ func (a *actions) newJobOptions(verb string) jobOptions {
 // flags returns the shared flags, which fill o, after the flags of one command. The method read
 // handles the flags without a destination.
 func (o *jobOptions) flags(commandFlags ...cli.Flag) []cli.Flag {
-	return cmdline.ClientFlags(slices.Concat(commandFlags, o.inputs.flags(), o.stageFlags(), o.outOptions.flags(), cmdline.DataFlags(), []cli.Flag{
+	return cmdline.ClientFlags(slices.Concat(commandFlags, o.inputs.flags(), o.stageFlags(), o.outOptions.flags(), cmdline.DataFlags(records.RecordFormats()), []cli.Flag{
 		&cli.GenericFlag{Name: "fold", Usage: "combine the results with `NS:FUNC`: call the function FUNC in the namespace NS with each of them", Value: cmdline.Setter(o.setFold)},
 		&cli.BoolFlag{Name: "fold-any-order", Usage: "with --fold: use each result as soon as it is ready, not in the order of the inputs", Destination: &o.FoldAnyOrder},
 		&cli.BoolFlag{Name: "continue", Usage: "with --fold: keep the present variables of the namespace, instead of starting again", Destination: &o.Continue},

@@ -25,7 +25,7 @@ func (a *actions) scatterCommand() *cli.Command {
 		Description: "FILE has a JSON array, JSON Lines, a table or lines of text (docs/tables.md), or an array of NumPy (.npy), whose first dimension is the list; - is standard input. Each " +
 			"namespace gets an equal part of the list in the variable KEY. An existing variable keeps its type; a new one " +
 			"gets a type that fits the whole list. " + connect.SelectionHelp + " A running loop gets all parts between the same two rounds. In other namespaces, after an interruption, some can have their part and others not; run the command again.",
-		Flags: cmdline.ClientFlags(append(cmdline.DataFlags(), setIDFlag())...),
+		Flags: cmdline.ClientFlags(append(cmdline.DataFlags(records.Formats()), setIDFlag())...),
 		Action: cmdline.Action(3, -1, func(c *cli.Context, args []string) error {
 			selection, key, paths := args[0], args[1], args[2:]
 			reader := datafile.Reader{Streams: a.io, Paths: paths}

@@ -29,7 +29,7 @@ func (a *actions) setCommand() *cli.Command {
 		Description: "KEY is the name of the variable. " + connect.SelectionHelp + " JSON may be - for standard input. An existing variable keeps its type and reads the JSON that farm get prints. " +
 			"farm refuses a key that has no place, except in a file of --in, a table or JSON Lines. It also refuses to clear data about which the JSON says nothing. With --in the value comes from a file: a JSON value, an array of NumPy (.npy), or a list of the rows of a table or of " +
 			"the lines of a text. A file is a text if its name ends in .txt, or if the variable is a list and the file is not JSON.",
-		Flags: cmdline.ClientFlags(append(cmdline.DataFlags(),
+		Flags: cmdline.ClientFlags(append(cmdline.DataFlags(records.Formats()),
 			&cli.BoolFlag{Name: "strict", Usage: "also refuse the columns and keys of a file that the type of the variable does not have"},
 			setIDFlag(),
 			&cli.StringSliceFlag{Name: "in", Usage: "read the value from `FILE`; may be repeated", KeepSpace: true})...),
