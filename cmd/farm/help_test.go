@@ -65,7 +65,6 @@ func TestHelpBeginsWithSentenceAndExamples(t *testing.T) {
 }
 
 func TestHelpFitsTheTerminal(t *testing.T) {
-	tier.Nightly(t)
 	for _, p := range visiblePages() {
 		for width, most := range map[int]int{0: 80, 56: 56, 250: 100} {
 			text := helpText(t, width, p.Name()+" -h") + helpText(t, width, p.Name()+" --help")
@@ -132,7 +131,6 @@ func TestHelpHasEachFlagAndVerbOnce(t *testing.T) {
 }
 
 func TestHelpGroupsTheFlagsOfLargeCommands(t *testing.T) {
-	tier.Nightly(t)
 	for _, p := range visiblePages() {
 		if len(p.Command.VisibleFlags()) <= maxUngrouped {
 			continue
