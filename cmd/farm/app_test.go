@@ -45,7 +45,6 @@ func golden(t *testing.T, name, got string) {
 
 // Wrong usage ends with an explanation, before the command connects or prints data.
 func TestWrongUsage(t *testing.T) {
-	tier.Nightly(t)
 	for line, want := range map[string]string{
 		"sumbit x.go":                                `no verb "sumbit"; did you mean "submit"?`,
 		"task shwo x":                                `task has no verb "shwo"; did you mean "show"?`,
@@ -67,7 +66,7 @@ func TestWrongUsage(t *testing.T) {
 		"submit --retry 2 x.go":                      "did you mean --retries?",
 		"submit --tiemout 2s x.go":                   "did you mean --timeout?",
 		"submit --ssh lab1 x.go":                     `has no flag --ssh; it is a flag of "farm map", "farm run", "farm worker"`,
-		"run --after a -- true":                      `has no flag --after; it is a flag of "farm submit"`,
+		"run --after-any a -- true":                  `has no flag --after-any; it is a flag of "farm submit"`,
 		"submit --timeout 5 x.go":                    `--timeout "5" is not a duration such as 90s`,
 		"submit --timeout -5s x.go":                  "--timeout: -5s is out of range: use 0s to 8784h0m0s",
 		"submit --arg novalue -c 1":                  `"novalue" is not KEY=VALUE`,

@@ -306,6 +306,12 @@ func (f *optionFarm) testMap(t *testing.T) {
 		t.Fatal(err)
 	}
 	command := []string{"map", "--detach", "--id", "map", "--call", "F"}
+	// The After of a map belongs to pipelines, so it names jobs, and refuses a task.
+	r := runProcess(t, f.dir, "1\n", slices.Concat(command, []string{"--after", "earlier", "f.go"})...)
+	if r.code != exitUsage || !strings.Contains(r.err, "earlier is a task, but a stage follows jobs") {
+		t.Errorf("--after with a task: %+v", r)
+	}
+	refused = refused.without("After")
 	f.checkRefused(t, refused, command, "f.go")
 	for _, s := range refused {
 		if _, ok := reflect.TypeFor[tasks.Map]().FieldByName(s.Name); ok {
