@@ -3,12 +3,9 @@ package main
 import (
 	"os"
 	"testing"
-
-	"farm/internal/testutil/tier"
 )
 
 func TestScatterAndGatherCommands(t *testing.T) {
-	tier.Nightly(t)
 	f := newFakeFarm(t)
 	t.Chdir(t.TempDir())
 	if err := os.WriteFile("xs.json", []byte("[1, 2,\n3, 4, 5]\n"), 0o600); err != nil {
@@ -31,7 +28,7 @@ func TestScatterAndGatherCommands(t *testing.T) {
 	run("", "gather", "c*", "n").check(t, 0, "[7,7,7]\n", "")
 	run("", "remove", "c1", "n").check(t, 0, "", "")
 	run("", "set", "c2", "n", "[7]").check(t, 0, "", "")
-	run("", "gather", "c*", "n").check(t, exitFailed, "", "farm: c1: get n in c1: not found: namespace c1 has no variable n\n"+
+	run("", "gather", "c*", "n").check(t, exitUsage, "", "farm: c1: get n in c1: not found: namespace c1 has no variable n\n"+
 		"farm: c2: invalid: n is a list, but in c0 it has type int, which is not a slice or array\nfarm: 2 of 3 failed\n")
 	run("", "set", "c{0..", "n", "7").check(t, exitUsage, "", "farm: invalid: \"c{0..\" has an unmatched brace\n")
 	run("", "exec", "c{0..99999}", "1").check(t, exitRefused, "", "farm: limit reached: \"c{0..99999}\" selects 100000 namespaces, the limit is 10000\n")
