@@ -105,10 +105,15 @@ func TestTablesWithPython(t *testing.T) {
 	}
 
 	const plain, nested = `"1 0.5 3.10 2024-01-31T18:00:01.5Z `, `[{a 1} {b 2}] map[s:0.5] [255 0]"` + "\n"
-	for file, want := range map[string]string{"pyarrow.parquet": nested, "pandas.parquet": nested, "duckdb.parquet": nested,
-		"openpyxl.xlsx": `[] map[] []"` + "\n", "pandas.xlsx": `[] map[] []"` + "\n"} {
-		if got := run("", "map --call Show --in "+file+" f.go"); got != plain+want {
-			t.Errorf("%s: %swant %s", file, got, plain+want)
+	for _, file := range []string{"pyarrow.parquet", "pandas.parquet", "duckdb.parquet"} {
+		if got := run("", "map --call Show --in "+file+" f.go"); got != plain+nested {
+			t.Errorf("%s: %swant %s", file, got, plain+nested)
+		}
+	}
+	const zeros = `[] map[] []"` + "\n" // the workbooks lack the nested columns
+	for _, file := range []string{"openpyxl.xlsx", "pandas.xlsx"} {
+		if got := run("", "map --call Show --zero Items,Sizes,Raw --in "+file+" f.go"); got != plain+zeros {
+			t.Errorf("%s: %swant %s", file, got, plain+zeros)
 		}
 	}
 }
