@@ -131,7 +131,7 @@ func TestTypedCells(t *testing.T) {
 	u, addr, _ := singleNode(t)
 	u.want(0, "", "exec", "a", `import "gonum.org/v1/gonum/mat"; type point struct{ x, y int }; p := point{1, 2}; m := mat.NewDense(1, 2, []float64{3, 4})`)
 
-	t.Run("terminals show more than JSON", func(t *testing.T) {
+	t.Run("terminals and pipes get unexported fields and matrices", func(t *testing.T) {
 		for line, want := range map[string]string{"get a p": `{"x":1,"y":2}`, "get a m": "[[3,4]]", "exec a m.T()": "[[3],[4]]", "task list": "[[3],[4]]"} {
 			u.want(0, "", "exec", "a", "m.T()")
 			x := startTerminal(t, u.dir, u.env, strings.Fields(line)...)
@@ -142,9 +142,9 @@ func TestTypedCells(t *testing.T) {
 		x.expect("a")
 		x.keys("p\r")
 		x.expect(`{"x":1,"y":2}`)
-		for _, line := range []string{"get a p", "exec a m"} {
-			if got := u.want(0, "", strings.Fields(line)...); got != "{}" {
-				t.Errorf("%s writes %s into a pipe", line, got)
+		for line, want := range map[string]string{"get a p": `{"x":1,"y":2}`, "exec a m": "[[3,4]]"} {
+			if got := u.want(0, "", strings.Fields(line)...); got != want {
+				t.Errorf("%s writes %s into a pipe, want %s", line, got, want)
 			}
 		}
 	})

@@ -131,7 +131,11 @@ func TestGatherWarnsOfDroppedFields(t *testing.T) {
 	t.Parallel()
 	admin, _ := startSecuredNode(t)
 	admin.want(0, "", "exec", "c{0..1}", "ps := []struct{ X, mass float64 }{{1, 2.5}}")
-	if got := admin.want(0, "mass", "gather", "c*", "ps"); got != `[{"X":1},{"X":1}]` {
+	if got := admin.want(0, "", "gather", "c*", "ps"); got != `[{"X":1,"mass":2.5},{"X":1,"mass":2.5}]` {
+		t.Errorf("gather prints %s", got)
+	}
+	admin.want(0, "", "exec", "c*", `import "math/rand/v2"; qs := []struct{ X float64; source *rand.PCG }{{1, rand.NewPCG(1, 2)}}`)
+	if got := admin.want(0, "source", "gather", "c*", "qs"); got != `[{"X":1,"source":{}},{"X":1,"source":{}}]` {
 		t.Errorf("gather prints %s", got)
 	}
 }

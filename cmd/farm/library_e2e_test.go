@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -41,7 +42,7 @@ func TestSetKeepsFloats(t *testing.T) {
 			X float64 `json:"x"`
 			Y float64 `json:"y,omitempty"`
 			z int
-		}{X: 1, z: 1}, "map[string]float64 map[x:1 z:1]"},
+		}{X: 1}, "map[string]float64 map[x:1]"},
 		{"old", 2.0, "int 2"},
 		{"own", 2.5, "main.T 3"},
 	} {
@@ -55,6 +56,10 @@ func TestSetKeepsFloats(t *testing.T) {
 		if string(info.Value) != fmt.Sprintf("%q", x.want) {
 			t.Errorf("%s is %s, want %s", x.key, info.Value, x.want)
 		}
+	}
+	err := ns.Set(t.Context(), "hidden", struct{ X, z float64 }{X: 1, z: 1})
+	if !errors.Is(err, tasks.ErrInvalid) || !strings.Contains(err.Error(), "the unexported field z") {
+		t.Errorf("an unexported field with data: %v", err)
 	}
 }
 
