@@ -228,10 +228,18 @@ func TestNodeRefusesWhatDoesNotFit(t *testing.T) {
 	f, ctx := startCappedFarm(t, 1, "GOMEMLIMIT=96MiB"), t.Context()
 	ns := f.Namespace("values")
 	type row struct{ A, B int }
+	text := strings.Repeat("x", 60<<20)
+
+	// The client converts these values, so they pass through the node in pieces.
+	passed := f.Namespace("passed")
+	f.must(passed.Set(ctx, "text", text))
+	f.must(passed.Set(ctx, "rows", make([]row, 1e6)))
+
+	// The leader converts a value that does not fit its variable.
+	f.must(passed.Set(ctx, "number", 1))
 	for name, err := range map[string]error{
-		"long text":   ns.Set(ctx, "x", strings.Repeat("x", 60<<20)),
-		"Go structs":  ns.Set(ctx, "x", make([]row, 1e6)),
-		"JSON arrays": ns.SetJSON(ctx, "x", json.RawMessage("["+strings.Repeat("[1],", 4e6)+"[1]]")),
+		"long text":   passed.Set(ctx, "number", text),
+		"JSON arrays": passed.SetJSON(ctx, "number", json.RawMessage("["+strings.Repeat("[1],", 4e6)+"[1]]")),
 	} {
 		if !errors.Is(err, tasks.ErrLimit) || !strings.Contains(err.Error(), refusal) {
 			t.Errorf("%s: %v", name, err)
