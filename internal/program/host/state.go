@@ -242,11 +242,12 @@ func (s *state) receive(stale map[string]bool, mustAsk bool) bool {
 		worker.send(protocol.FrameLoad, emptyBody)
 	}
 	reply, err := worker.reply()
-	if err == nil && len(reply) == 0 {
+	if err != nil {
+		exitOnPipeError(err)
+	}
+	if len(reply) == 0 {
 		return false
 	}
-	// If the worker has answered with an error, the reply is nil. ReadField then fails, so the
-	// process ends with the error of ReadField, and not with that of the worker.
 	field, err := protocol.ReadField(reply)
 	if err != nil {
 		exitOnPipeError(err)
