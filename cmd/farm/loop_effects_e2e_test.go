@@ -379,7 +379,8 @@ func (l *effectLoop) wantFailure(r commandResult, failure modelFailure) string {
 		l.Errorf("after the failure at %s, the loop has failed in round %d, and has done %d", failure, loop.FailedRound, loop.Done)
 	}
 	canWait := l.model.plan.hasAny("wait", "channel") || l.model.plan.hasAny(importEffects...)
-	mayBeOrdinary := !l.holdsRounds || canWait || l.model.plan.hasEffectUpTo(failure.place)
+	keepsCheckpoints := l.model.plan.hasAny("checkpoint", "load-checkpoint") && !slices.Contains(l.flags, "--store-every")
+	mayBeOrdinary := !l.holdsRounds || canWait || keepsCheckpoints || l.model.plan.hasEffectUpTo(failure.place)
 	for me, hash := range l.variable("Hash") {
 		permitted := failure.hashes[me]
 		if !mayBeOrdinary {
