@@ -231,6 +231,7 @@ type effectLoop struct {
 	firstEntry  uint64 // of the log, after the setup
 	notice      string // a part of the only notice that its command must print, or empty
 	holdsRounds bool   // its rounds without effects are not ordinary ones
+	isSteered   bool   // a repair has changed a variable, so its command is refused without --resume
 }
 
 func (f *effectFarm) newLoop(t *testing.T, runner string, plan effectPlan, flags ...string) *effectLoop {
@@ -409,11 +410,15 @@ func (l *effectLoop) repair(failure modelFailure, failedTask string) commandResu
 		l.want(0, "", "", "task", "retry", l.id)
 	case "panic-retry-task":
 		l.want(0, "", "", "task", "retry", failedTask)
-		return l.wait() // the command would be refused, because the repair has changed a variable
+		l.isSteered = true
 	case "panic-remove-task":
 		l.want(0, "", "", "task", "remove", "--force", failedTask)
 	default:
+		l.isSteered = false
 		return l.submit("--resume", "{}")
+	}
+	if l.isSteered {
+		return l.wait()
 	}
 	return l.submit()
 }
