@@ -321,43 +321,6 @@ func TestSetReachesARoundThatWaitsForIt(t *testing.T) {
 	}
 }
 
-// The round could also wait for the namespace that it imports, so a set stays outside. The timer
-// can become due before the round waits, or afterwards.
-func TestTimerReachesARoundThatWaitsForIt(t *testing.T) {
-	for name, isDueEarly := range map[string]bool{"due before the wait": true, "due in the wait": false} {
-		t.Run(name, func(t *testing.T) {
-			s, loop := newStoreIntervalSceneOfLevel(t, since.SteeredLoops), ordinaryRounds(2, false)
-			s.do(&record.Submit{ID: "setup", Namespace: "c0", Kind: record.Run})
-			setup := s.reportIn("c0")
-			setup.Submits = []*record.Submit{{ID: "timer", Namespace: "c0", Kind: record.Run, Delay: record.Second}}
-			s.do(setup)
-			loop.Task.Options = &record.TaskOptions{Sharing: importing([]string{"switch"}, nil)}
-			loop.Group = trio[:1]
-			s.do(loop)
-			part := s.heads()[0]
-			if isDueEarly {
-				s.wait(record.Second)
-				s.wantState("timer", record.Queued)
-			}
-			s.do(&record.Complete{
-				Task: part.ID, Attempt: part.Attempt, Worker: part.Worker, Incarnation: part.Incarnation, Epoch: part.Epoch,
-				Status: record.Blocked, BaseVersion: s.state.Namespace("c0").Version, Access: &record.Access{},
-			})
-			s.put("go", "c0", "v/go", "true")
-			if !isDueEarly {
-				s.wait(record.Second)
-			}
-			s.wantState("timer", record.Running)
-			s.runIn("c0")
-			s.wantState(part.ID, record.Running)
-			s.wantState("go", record.Queued)
-			if err := CheckInvariants(s.state); err != nil {
-				t.Error(err)
-			}
-		})
-	}
-}
-
 func TestStepReachesAllMembersOfARoundThatWaitsForIt(t *testing.T) {
 	s := newStoreIntervalSceneOfLevel(t, since.SteeredLoops)
 	s.do(ordinaryRounds(2, false))

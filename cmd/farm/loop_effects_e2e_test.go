@@ -408,6 +408,7 @@ func (l *effectLoop) repair(failure modelFailure, failedTask string) commandResu
 	switch failure.effect {
 	case "panic-retry-loop":
 		l.want(0, "", "", "task", "retry", l.id)
+		l.isSteered = false
 	case "panic-retry-task":
 		l.want(0, "", "", "task", "retry", failedTask)
 		l.isSteered = true

@@ -153,6 +153,8 @@ func clash(a string, at place, b string, other place) bool {
 		return at.round == other.round || at.round == other.round+1
 	case a == "panic-remove-task": // the removed message would have led to the other effect
 		return at.round == other.round && other.superstep > at.superstep
+	case a == "wait": // a waiting task with imports keeps the timer that wakes it out for a minute
+		return slices.Contains(importEffects, b)
 	case needsRetries(a): // later tasks overtake a transaction that waits for its retry
 		return slices.Contains(importEffects, b)
 	}

@@ -127,7 +127,7 @@ func (s *Store) indexSteered(loop *Step) {
 // closeIfRunning closes the gate of a round that has continued. Only a settled loop can tell that
 // its round stands still.
 func (g *GroupGate) closeIfRunning(loop *Step) {
-	if loop.steering.phase != standingStill && loop.steering.opensAt == 0 {
+	if loop.steering.phase != standingStill {
 		return
 	}
 	if g.anyQueueHas(loop, func(task *record.Task) bool { return g.steps.StepOf(task) == loop }) {
@@ -138,8 +138,7 @@ func (g *GroupGate) closeIfRunning(loop *Step) {
 // openOrClose opens the gate if a round stands still, and closes the gate otherwise.
 //
 // A round that waits for a namespace outside its group will probably continue without a change of
-// the group. Nobody can be sure of that, so the gate opens after ClientGracePeriod. Until then it
-// admits only the timers that tasks have set, because the round may wait for one of its own.
+// the group. Nobody can be sure of that, so the gate opens after ClientGracePeriod.
 func (g *GroupGate) openOrClose(loop *Step, now int64) {
 	steering := &loop.steering
 	standsStill, awaitsOutside := g.checkStandstill(loop)
@@ -148,7 +147,6 @@ func (g *GroupGate) openOrClose(loop *Step, now int64) {
 		steering.opensAt = 0
 	} else if steering.opensAt == 0 {
 		steering.opensAt = now + record.ClientGracePeriod
-		g.wakeDeferredTasks(loop)
 	}
 	if !standsStill || steering.opensAt > now {
 		steering.phase = inRound
@@ -265,8 +263,6 @@ func (s *Store) roundBlocking(task *record.Task) *Step {
 		return nil
 	case loop.IsPausing() && loop.pauseAdmits(task):
 		return nil
-	case loop.steering.opensAt != 0 && task.Parent != "" && task.IsTimerOfNamespace():
-		return nil // see openOrClose
 	case loop.steering.phase != standingStill:
 		return loop
 	case task.IsPart() && s.StepOf(task).awaitsParts() && !loop.NeedsRepair():
