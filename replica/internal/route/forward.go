@@ -1,10 +1,7 @@
 package route
 
 import (
-	"cmp"
 	"context"
-	"maps"
-	"slices"
 	"sync"
 	"time"
 
@@ -154,7 +151,7 @@ func (f *forwarder) forward(ctx context.Context, calls []*Call) {
 // putBack keeps calls for the next try, after forwardRetryPause.
 func (f *forwarder) putBack(calls []*Call) {
 	f.mu.Lock()
-	f.calls = slices.Concat(calls, f.calls) // before those that have arrived meanwhile
+	f.calls = append(f.calls, calls...)
 	f.mu.Unlock()
 	background.Signal(f.returned)
 }
@@ -259,9 +256,7 @@ func (l *leaderLink) receive() {
 	l.pending, l.objectReads = nil, nil
 	l.closed = true
 	l.mu.Unlock()
-	asSent := func(a, b uint64) int { return cmp.Compare(a&^wantsNotice, b&^wantsNotice) }
-	for _, seq := range slices.SortedFunc(maps.Keys(unanswered), asSent) {
-		c := unanswered[seq]
+	for _, c := range unanswered {
 		c.waitsUntil = time.Time{} // the wait for the next leader starts now
 		l.forwarder.add(c)
 	}
