@@ -258,7 +258,7 @@ func TestOperatePages(t *testing.T) {
 	s.awaitThreeVoters()
 
 	s.run(1, "farm backup farm.backup")
-	restore := s.section("Restore the whole farm", 4)
+	restore := s.section("Restore the whole farm", 5)
 	s.run(1, restore[0])
 	s.onEach(restore[1])
 	s.run(1, restore[2])
@@ -267,5 +267,6 @@ func TestOperatePages(t *testing.T) {
 	wantTotal("the restore", s.run(1, restore[3]))
 	s.awaitThreeVoters()
 	s.run(1, "farm token hand-over --to admin restored-admin-2")
+	s.run(1, restore[4])
 	wantTotal("the hand-over", s.run(1, `farm task wait "$(farm cron run-now yearly)"`))
 }
