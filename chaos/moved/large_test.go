@@ -185,15 +185,23 @@ func TestKillWhileSending(t *testing.T) {
 		text[i] = 'a' + byte(seed>>60)
 	}
 	value := append(append([]byte{'"'}, text...), '"')
-	if err := ns.SetJSON(ctx, "s", make([]byte, tasks.MaxSetBytes+1)); !errors.Is(err, tasks.ErrLimit) {
+	if err := ns.SetJSON(ctx, "x", make([]byte, tasks.MaxSetBytes+1)); !errors.Is(err, tasks.ErrLimit) {
 		t.Errorf("a set over the limit: %v", err)
 	}
-	_, parts := chunk.Split(value)
+	// The client sends the chunks of the converted value. Learn them from a set without a kill.
+	// Then remove them, so that they must be uploaded again.
+	w, still := connect(t, c), cl.Namespace("still")
+	if err := still.SetJSON(ctx, "x", value); err != nil {
+		t.Fatal(err)
+	}
+	firstHash := w.manifest(ctx, still.Name()).Hashes[:chunk.HashBytes]
+	if err := still.Drop(ctx); err != nil {
+		t.Fatal(err)
+	}
 	at := leader(t, c, cl)
 	set := make(chan error, 1)
-	go func() { set <- ns.SetJSON(ctx, "s", value) }()
-	hash := parts[0].Hash
-	connect(t, c).awaitChunk(ctx, hash[:])
+	go func() { set <- ns.SetJSON(ctx, "x", value) }()
+	w.awaitChunk(ctx, firstHash)
 	if err := c.Kill(at); err != nil {
 		t.Fatal(err)
 	}
@@ -204,17 +212,17 @@ func TestKillWhileSending(t *testing.T) {
 		t.Fatal(err)
 	}
 	held, err := ns.Export(ctx)
-	if err != nil || !bytes.Contains(held.Items["v/s"], text) {
-		t.Fatalf("the stored value differs from the sent one: %d bytes, %v", len(held.Items["v/s"]), err)
+	if err != nil || !bytes.Contains(held.Items["v/x"], text) {
+		t.Fatalf("the stored value differs from the sent one: %d bytes, %v", len(held.Items["v/x"]), err)
 	}
 	if err := cl.Namespace("b").Import(ctx, held.Items); err != nil {
 		t.Fatal(err)
 	}
-	if x, err := cl.Namespace("b").Exec(ctx, "len(s)"); err != nil || string(x.Value) != fmt.Sprint(len(text)) {
+	if x, err := cl.Namespace("b").Exec(ctx, "len(x)"); err != nil || string(x.Value) != fmt.Sprint(len(text)) {
 		t.Errorf("after the import: %v, %v", x, err)
 	}
-	if items, err := ns.Items(ctx); err != nil || len(items["v/s"]) > 100 {
-		t.Errorf("checking a cell reads %d bytes of the value, %v", len(items["v/s"]), err)
+	if items, err := ns.Items(ctx); err != nil || len(items["v/x"]) > 100 {
+		t.Errorf("checking a cell reads %d bytes of the value, %v", len(items["v/x"]), err)
 	}
 	if err := awaitSameReplicas(ctx, cl, 3); err != nil {
 		t.Fatal(err)
