@@ -65,7 +65,7 @@ m.T()`))(t)
 	const object, table, matrix, result = `{"x":471147,"y":2}`, "<th>x</th><th>y</th>", "<td>3</td><td>4.5</td>", "<td>2</td><td>4.5</td>"
 	variable := "variable?ns=" + ns.Name() + "&name="
 	for address, parts := range map[string][]string{
-		variable + "p": {object, "value.x has data"}, variable + "list": {table, "value[0].x has data"}, variable + "m": {matrix}, "task?id=" + cell.ID: {result},
+		variable + "p": {object}, variable + "list": {table}, variable + "m": {matrix}, "task?id=" + cell.ID: {result},
 		"result?task=" + cell.ID: {result}, "namespace?name=" + ns.Name(): {object, table, matrix, result},
 	} {
 		_, page := u.get(address)
@@ -73,6 +73,9 @@ m.T()`))(t)
 			if !strings.Contains(html.UnescapeString(page), part) {
 				t.Errorf("%s lacks %s", address, part)
 			}
+		}
+		if strings.Contains(page, "has data") {
+			t.Errorf("%s warns of a field that it shows", address)
 		}
 	}
 }
