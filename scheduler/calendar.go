@@ -7,40 +7,51 @@ import (
 	"farm/scheduler/since"
 )
 
-// The state knows two times, both in unix nanoseconds:
+// A wall clock can be wrong, and is then corrected in either direction. Durations must not notice
+// that, but dates must. So the state knows two times, both in unix nanoseconds:
 //
 //   - Log time is State.Clock. It never runs backwards, and it advances as real time passes.
-//     Delays, leases, rates and other durations are measured in it, and nearly every time in
-//     the state is a log time.
-//   - Calendar time is log time plus State.Shift. The leader corrects Shift, in either
-//     direction, when the calendar differs from the wall clocks of the nodes. The times of
-//     schedules are calendar times.
+//     Delays, leases, rates and nearly every other time in the state use it.
+//   - Calendar time is log time plus State.Shift. Schedules use it. The leader corrects Shift when
+//     the calendar differs from the wall clocks of the nodes.
 //
-// Times that a client gives, such as a deadline, are calendar times too. The state converts
-// them to log times when the task is submitted, and again when Shift changes. Below the
-// level Calendar, log time follows the leader's wall clock forwards, and Shift is 0.
+// A date is a start time or deadline that a client has given as a calendar time. A task stores its
+// dates as log times, so a correction must move them, which is called redating. For example, the
+// calendar says 11:00, and a task is to start at 12:00, in 60 minutes of log time. If the calendar
+// is corrected to 11:10, the task's start moves 10 minutes closer.
+//
+// One log entry redates only a portion of the live tasks. pending.Redating has the range of the
+// remaining tasks, and the offset for their dates. A farm that is paused after a restore (see
+// pause.go) accepts a correction, but puts the redating off until the pause ends.
+//
+// Below the feature level Calendar, log time follows the leader's wall clock forwards, and Shift is
+// 0.
 
 // Today returns the calendar time, in unix nanoseconds.
 func (s *State) Today() int64 { return s.Clock + s.Shift }
 
-// setShift corrects the calendar. The dates of the tasks follow within the work budget, and a
-// further correction is refused until they all have.
+// setShift corrects the calendar, and begins to redate the tasks. The state remembers only one
+// pending correction, so setShift refuses a further one that it cannot add to the first.
 func (s *State) setShift(cmd *record.SetShift) record.Result {
 	if cmd.Shift == s.Shift {
 		return record.Result{Code: record.Duplicate}
 	}
-	// The range has the live tasks whose dates must still move, and by how much.
+	offset := s.Shift - cmd.Shift // a later calendar brings each date closer in log time
 	redating := &s.pending.Redating
+	isPending := redating.By != 0
+	hasBegun := redating.Behind != 0
 	switch {
-	case redating.By == 0: // no earlier correction is pending
-		// A later calendar brings each date closer in log time.
-		*redating = record.RedatingRange{By: s.Shift - cmd.Shift, UpTo: s.Order}
-	case s.pause.on && redating.Behind == 0: // the last correction has not begun, so the two add up
-		redating.Add(s.Shift - cmd.Shift)
+	case !isPending:
+		*redating = record.RedatingRange{By: offset, UpTo: s.Order}
+	case s.pause.on && !hasBegun:
+		// The pause has kept the pending correction from all tasks, so the two offsets add up. A
+		// paused farm takes no new tasks, so the range keeps its end.
+		redating.Add(offset)
 	default:
 		return record.Refuse(record.Conflict, "the last correction of the calendar has not reached all tasks yet")
 	}
 	s.Shift = cmd.Shift
+	// In a paused farm, these three wait until endPause calls applyDue.
 	if !s.pause.on {
 		s.continueRedating()
 		s.startDelayed()
@@ -49,7 +60,8 @@ func (s *State) setShift(cmd *record.SetShift) record.Result {
 	return record.Result{Code: record.OK}
 }
 
-// continueRedating applies a pending correction of the calendar to a portion of the tasks.
+// continueRedating redates as many tasks as the work budget of this entry allows, in the order of
+// Task.Order. After the last task, no correction is pending.
 func (s *State) continueRedating() {
 	redating := &s.pending.Redating
 	if redating.By == 0 {
@@ -86,7 +98,8 @@ func (s *State) moveDates(task *record.Task, offset int64) {
 		}
 		task.Options.At = max(task.Options.At+offset, 1) // 0 would mean that there is no time
 		task.NotBefore = task.Options.At
-		// The task must count as delayed until startDelayed reaches it.
+		// The new date can be in the past. A task counts as delayed only while NotBefore is after
+		// delayClock, and this task must do so until startDelayed reaches it.
 		if s.Level >= since.WorkBudgets {
 			task.NotBefore = max(task.NotBefore, s.delayClock()+1)
 		}

@@ -8,22 +8,26 @@ import (
 	"farm/scheduler/since"
 )
 
-// A backlog has the live tasks of one owner, such as one handler in one queue, at one depth of
-// subtasks.
-//
 // One dead worker can fill the memory budget with its tasks. If the farm then refused all work,
 // that outage would stop every other service. So a full memory budget stops only the work that adds
-// to a large backlog. A backlog is large if it exceeds its equal share of an allowance, so the
-// small ones together need little memory.
+// to a large backlog or pool. For example, mails fill the memory budget of a shop with 50,000
+// customers. The farm refuses further mails, but takes a new customer with its timer.
 //
-// Long-lived memory is what a healthy service holds for long: its namespaces, and its sleeping
-// timers. A share would be far too small for that, so long-lived memory can grow to half of the
-// limit. For example, mails fill the memory budget of a shop with 50,000 customers. The farm
-// refuses further mails, but takes a new customer with its timer.
+//   - A backlog has the live tasks of one owner, such as one handler in one queue, at one depth of
+//     subtasks. It is large from its share on: its equal part of an allowance, which is an eighth
+//     of the limit. So the small backlogs together need little memory.
+//   - A pool is memory that a healthy service holds for long. A share would be far too small for
+//     that, so a pool is large from half of the limit on. The pools are the namespaces, the delayed
+//     tasks of each owner, and the wanted tasks.
+//   - A wanted task is a failed one, such as a timer or reply, whose repair an object or a loop
+//     awaits. It never expires.
+//   - A sketch stands for a task that does not exist yet. It has only the fields that decide its
+//     backlog.
 //
-// Long-lived memory comes in pools: the namespaces, the delayed tasks of each owner, and the wanted
-// tasks. A wanted task is a failed one, such as a timer or reply, whose repair an object or a loop
-// awaits. It never expires.
+// The rules tighten as the memory in use grows. From 150% of the limit (isFarAboveLimit), a pool
+// gets only a share. From 200%, a share is 0.
+//
+// This file decides about submissions and retries, and memory_backlog_report.go about reports.
 
 const (
 	allowanceDivisor = 8 // the allowance has limit/allowanceDivisor bytes
@@ -36,45 +40,8 @@ const (
 	fewCandidates = 256
 )
 
-// backlogShare returns the bytes from which a backlog is large. After an upgrade or with a smaller
-// node, the memory in use can reach twice the limit, and then all backlogs are large. Wanted tasks
-// do not count for that, because only further work removes them: a deployment with a fix, and
-// retries.
-func (s *State) backlogShare() uint64 {
-	limit := s.memory.Limit().Bytes
-	if s.memoryOfWork()-s.retention.WantedMemory() >= 2*limit {
-		return 0
-	}
-	return limit / allowanceDivisor / uint64(max(s.memory.Backlogs.Len(), minShares))
-}
-
-// spareBytesIn returns the bytes that a backlog or pool of long-lived memory can still take in a
-// full memory budget.
-func (s *State) spareBytesIn(id record.BacklogID) uint64 {
-	share, longLived := s.backlogShare(), s.memory.Limit().Bytes/longLivedDivisor
-	// From 150% of the limit, the farm has no memory left to favour the pools.
-	if s.isFarAboveLimit() {
-		longLived = share
-	}
-	switch id.LongLived {
-	case record.NamespaceLongLived:
-		return bytesBelow(longLived, s.namespaces.Footprint())
-	case record.FailureLongLived: // the wanted tasks
-		return bytesBelow(longLived, s.retention.WantedMemory())
-	}
-	spare := bytesBelow(share, s.memory.Backlogs.Get(id).Bytes)
-	all := s.memory.Backlogs.Get(record.BacklogID{Owner: id.Owner, Depth: record.AllDepths})
-	// Delayed tasks count as long-lived memory while few of them are due.
-	if due := all.Bytes - all.Sleeping; id.Owner.Delayed && due < share {
-		spare = max(spare, bytesBelow(longLived, all.Bytes))
-	}
-	return spare
-}
-
-// bytesBelow returns limit minus used, or 0 if that is negative.
-func bytesBelow(limit, used uint64) uint64 { return limit - min(used, limit) }
-
-// addsToBacklog reports whether a submission that needs memory must wait for it.
+// addsToBacklog reports whether a full memory budget stops a submission. Below the feature level
+// OwnBacklogs, it stops every submission that needs memory.
 func (s *State) addsToBacklog(cmd *record.Submit) bool {
 	return s.Level < since.OwnBacklogs || s.joinsLargeBacklog(s.deployments.Sketch(cmd, nil /* parent */, s.moment()))
 }
@@ -82,23 +49,6 @@ func (s *State) addsToBacklog(cmd *record.Submit) bool {
 // retryAddsToBacklog is addsToBacklog for a finished task that would run again.
 func (s *State) retryAddsToBacklog(id string) bool {
 	return s.Level < since.OwnBacklogs || s.joinsLargeBacklog(s.sketchOfRetry(id))
-}
-
-// exceedsShare is addsToBacklog for a new job or step. All jobs are one backlog, and so are all
-// steps.
-func (s *State) exceedsShare(usedBytes uint64) bool {
-	return s.Level < since.OwnBacklogs || usedBytes >= s.backlogShare()
-}
-
-// joinsLargeBacklog reports whether a task would add to a large backlog or pool of long-lived
-// memory. The task is a sketch: it does not exist yet, and has only the fields that decide its
-// backlog.
-func (s *State) joinsLargeBacklog(task *record.Task) bool {
-	if s.Level < since.OwnLongLivedMemory {
-		return s.legacyJoinsLargeBacklog(task, false /* continuesTimer */)
-	}
-	_, isLarge := s.largeBacklogOf(task, nil /* parent */)
-	return isLarge
 }
 
 // sketchOfRetry is like Deployments.Sketch for a finished task that would run again.
@@ -111,35 +61,91 @@ func (s *State) sketchOfRetry(id string) *record.Task {
 	return task
 }
 
-// largeBacklogOf returns the large backlog or pool of long-lived memory to which a new task would
-// add. parent can be nil.
+// exceedsShare is addsToBacklog for a new job or step. All jobs are one backlog, and so are all
+// steps.
+func (s *State) exceedsShare(usedBytes uint64) bool {
+	return s.Level < since.OwnBacklogs || usedBytes >= s.backlogShare()
+}
+
+// joinsLargeBacklog reports whether the sketch of a task without a parent would add to a large
+// backlog or pool.
+func (s *State) joinsLargeBacklog(task *record.Task) bool {
+	if s.Level < since.OwnLongLivedMemory {
+		return s.legacyJoinsLargeBacklog(task, false /* continuesTimer */)
+	}
+	_, isLarge := s.largeBacklogOf(task, nil /* parent */)
+	return isLarge
+}
+
+// largeBacklogOf returns the backlog or pool that decides about the sketch of a new task, and
+// reports whether its size stops the task. parent can be nil.
 func (s *State) largeBacklogOf(task, parent *record.Task) (id record.BacklogID, isLarge bool) {
-	id = record.BacklogID{LongLived: record.NamespaceLongLived}
-	if s.spareBytesIn(id) == 0 && slices.ContainsFunc(task.PlaceNames(), s.namespaces.Lacks) {
-		// It would create a namespace.
-		return id, true
+	namespacePool := record.BacklogID{LongLived: record.NamespaceLongLived}
+	if s.spareBytesIn(namespacePool) == 0 && slices.ContainsFunc(task.PlaceNames(), s.namespaces.Lacks) {
+		return namespacePool, true // the task would create a namespace
 	}
 	id = s.memory.BacklogOf(task)
+	// A repeating timer is a series of ticks, each a subtask of the tick before, so the series
+	// moves through the backlogs of all depths. Once it runs, its next tick is always accepted. So
+	// the first tick is checked against the sum of these backlogs, which AllDepths names.
 	followsTimer := parent != nil && parent.StartsLate()
-	// Each tick of a timer is a subtask of the tick before, so a series passes through all depths.
-	// largeBacklogOfReport never stops a later tick, so the first is checked against all depths.
-	if task.StartsLate() && !followsTimer {
+	if isFirstTick := task.StartsLate() && !followsTimer; isFirstTick {
 		id.Depth = record.AllDepths
 	}
 	return id, s.spareBytesIn(id) == 0 && !s.bypassesBacklog(task)
 }
 
-// bypassesBacklog reports whether a new task is accepted although its backlog is large. That is so
-// if it can start now, and will probably end without waiting. One stuck namespace or key thus does
-// not stop the others of its kind.
+// spareBytesIn returns the bytes that a backlog or pool can still take before it is large.
+func (s *State) spareBytesIn(id record.BacklogID) uint64 {
+	share, longLived := s.backlogShare(), s.memory.Limit().Bytes/longLivedDivisor
+	// From 150% of the limit, the farm has no memory left to favour the pools.
+	if s.isFarAboveLimit() {
+		longLived = share
+	}
+	switch id.LongLived {
+	case record.NamespaceLongLived:
+		return bytesBelow(longLived, s.namespaces.Footprint())
+	case record.FailureLongLived: // the pool of wanted tasks
+		return bytesBelow(longLived, s.retention.WantedMemory())
+	}
+	spare := bytesBelow(share, s.memory.Backlogs.Get(id).Bytes)
+	all := s.memory.Backlogs.Get(record.BacklogID{Owner: id.Owner, Depth: record.AllDepths})
+	// The delayed tasks of an owner are a pool while those that are due fill less than a share.
+	if due := all.Bytes - all.Sleeping; id.Owner.Delayed && due < share {
+		spare = max(spare, bytesBelow(longLived, all.Bytes))
+	}
+	return spare
+}
+
+// backlogShare returns the share: the bytes from which a backlog is large.
 //
-// A start proves nothing if the tasks of the backlog tend to wait again afterwards. In an outage
-// they fail and wait for a retry, so the exception ends when such tasks fill a share. Tasks also
-// wait again when they block. But many blocked tasks are normal, and the new task may be the one
-// that wakes them, so they end the exception only when they fill a quarter of the limit.
+// After an upgrade or with a smaller node, the memory in use can reach twice the limit. The share
+// is then 0, so all backlogs are large. Wanted tasks do not count towards that threshold, because
+// only further work removes them: a deployment with a fix, and retries.
+func (s *State) backlogShare() uint64 {
+	limit := s.memory.Limit().Bytes
+	if s.memoryOfWork()-s.retention.WantedMemory() >= 2*limit {
+		return 0
+	}
+	return limit / allowanceDivisor / uint64(max(s.memory.Backlogs.Len(), minShares))
+}
+
+// bytesBelow returns limit minus used, or 0 if that is negative.
+func bytesBelow(limit, used uint64) uint64 { return limit - min(used, limit) }
+
+// bypassesBacklog reports whether a new task is accepted although its backlog is large. That is so
+// if the task can start now, and will probably end without waiting. One stuck namespace or key thus
+// does not stop the others of its kind.
+//
+// The exception ends at 150% of the limit. It also ends if the tasks of the backlog tend to wait
+// again after their start, which they do in two ways:
+//
+//   - They return, as in an outage, where they fail and wait for a retry. One share of such tasks
+//     ends the exception.
+//   - They block. Many blocked tasks are normal, and the new task may be the one that wakes them.
+//     So only a quarter of the limit ends the exception.
 func (s *State) bypassesBacklog(task *record.Task) bool {
 	backlog := s.memory.Backlogs.Get(s.memory.BacklogOf(task))
-	// Returned and Blocked count the bytes of the tasks that wait again after an attempt.
 	growsAfterStart := backlog.Returned >= s.backlogShare() || backlog.Blocked >= s.memory.Limit().Bytes/reserveDivisor
 	return !growsAfterStart && s.canStartNow(task) && !s.isFarAboveLimit()
 }
@@ -163,66 +169,4 @@ func (s *State) canStartNow(task *record.Task) bool {
 	// No limit may hold the task back, and the tasks before it must fit into one share.
 	tasksPerShare := int(s.backlogShare()/record.TaskMemory) + 1
 	return s.placement.WouldStartSoon(demand, min(fewCandidates, tasksPerShare))
-}
-
-// largeBacklogOfReport returns a large backlog or pool of long-lived memory that the success of a
-// task would enlarge. children are its subtasks.
-//
-// The task frees its own memory, so one subtask can be exempt:
-//
-//   - Its successor, which takes its place in a series, such as the next tick of a timer.
-//   - Without a successor, any one subtask, if the task's own backlog has two shares. That backlog
-//     can then drain into another large one. Clients can fill a backlog up to one share, so with
-//     that threshold they could make the other backlog grow without end.
-func (s *State) largeBacklogOfReport(task *record.Task, children []*record.Submit, newNamespaces int) (id record.BacklogID, found bool) {
-	var large []record.BacklogID // an element for each subtask or namespace that adds to one
-	longLived := record.BacklogID{LongLived: record.NamespaceLongLived}
-	if s.spareBytesIn(longLived) == 0 {
-		large = slices.Repeat([]record.BacklogID{longLived}, newNamespaces)
-	}
-	ownBacklog := s.memory.BacklogOf(task)
-	hasSuccessor := false // a subtask has taken the place that the task leaves
-	failures := record.BacklogID{LongLived: record.FailureLongLived}
-	// Retries are the way to shrink the pool of failures, so that pool must not stop them.
-	isRepair := task.Timing().RetryID != nil
-	for _, child := range children {
-		sketch := s.deployments.Sketch(child, task, s.moment())
-		childBacklog := s.memory.BacklogOf(sketch)
-		largeID, isLarge := s.largeBacklogOf(sketch, task)
-		isNextTick := ownBacklog.Owner.Delayed && childBacklog.Owner == ownBacklog.Owner
-		// The subtask joins a large backlog that the task, or a timer among its ancestors, has left.
-		refillsBacklog := isLarge && (childBacklog == ownBacklog || s.resumesTimer(childBacklog.Owner, task))
-		switch {
-		case !hasSuccessor && (isNextTick || refillsBacklog):
-			hasSuccessor = true
-		case isLarge:
-			large = append(large, largeID)
-		case child.Binding != nil && !isRepair && s.spareBytesIn(failures) == 0:
-			// A named timer, request or reply could stay as a failure.
-			large = append(large, failures)
-		}
-	}
-	exemptsAnyOne := !hasSuccessor && s.memory.Backlogs.Get(ownBacklog).Bytes >= 2*s.backlogShare()
-	if len(large) == 0 || (len(large) == 1 && exemptsAnyOne) {
-		return record.BacklogID{}, false
-	}
-	return large[0], true
-}
-
-// resumesTimer reports whether a subtask takes the place of a timer among its ancestors. For
-// example, a timer asks another object, and the reply sets the next timer. Several descendants can
-// claim that place, so the rule ends far above the limit.
-func (s *State) resumesTimer(childOwner record.OwnerKey, parent *record.Task) bool {
-	if !childOwner.Delayed || s.isFarAboveLimit() {
-		return false
-	}
-	timer := s.tasks.LastTimerOf(parent)
-	if timer == nil {
-		return false
-	}
-	owner := s.memory.BacklogOf(timer).Owner
-	if d := s.DeploymentOf(timer.Namespace); d != nil && timer.CallsMethod() { // a finished call does not know its deployment
-		owner.Deployment = d.Pattern
-	}
-	return owner == childOwner
 }

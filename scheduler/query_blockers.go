@@ -5,19 +5,25 @@ import (
 	"fmt"
 	"slices"
 
-	"farm/internal/work/resources"
 	"farm/internal/work/warning/waiting"
 	"farm/scheduler/internal/loops"
-	"farm/scheduler/internal/placement"
 	"farm/scheduler/record"
 )
 
-// A task can wait for other work in two ways. It is queued while all its workers are busy. Or it is
-// assigned, and waits on the worker that holds its namespace. The state calls such a task running,
-// because workers report no starts. But a worker starts its tasks in the order of their assignment,
-// so the state shows which of them have the slots.
+// A user whose task or loop does not advance wants to know which other work is in the way. These
+// queries name that work, the blockers, as in "round 7 waits for worker w1, which runs job night".
+// Work that the reader's token may not see is only "another job". The queries store nothing.
 //
-// These queries name the other work, as far as a token may see it. They store nothing.
+// A task can wait for other work in two places:
+//
+//   - It is assigned, and waits on its worker for a slot. See query_blockers_assigned.go.
+//   - It is queued behind other work, while all its workers are busy. See query_blockers_queued.go.
+//
+// This file has the two queries, the search among the tasks of a loop, and the names of blockers.
+
+// notableWait is the time from which a round or an assigned task is said to wait. Shorter waits are
+// ordinary turns.
+const notableWait = 3 * record.Second
 
 // OfTask is like State.WaitsFor, but names the work in the way as far as a token sees it. It
 // returns "" if it has nothing to add. The token can be nil. now is the log time, or 0 if that is
@@ -58,23 +64,12 @@ func (w WaitReasons) OfRound(id string, token *record.Token, now int64) string {
 	return fmt.Sprintf("round %d waits for %s", step.Round, cause)
 }
 
-// notableWait is the time from which a round or an assigned task is said to wait. Shorter waits are
-// ordinary turns.
-const notableWait = 3 * record.Second
-
 // blockers describes the work in the way of tasks. It is valid until the state changes.
 type blockers struct {
 	WaitReasons
 	token     *record.Token                  // nil sees everything
-	anonymous bool                           // the reader is unknown, so no work has a name
+	anonymous bool                           // no work is named; State.WaitsFor sets it, as it has no reader
 	occupants map[workerSlots][]*record.Task // cache of occupantsOf
-}
-
-// workerSlots is the ordinary slots of a worker, or those of a pool: the separate slots that the
-// calls of a deployment have on each worker.
-type workerSlots struct {
-	worker *record.Worker
-	pool   placement.Pool
 }
 
 func (w WaitReasons) blockersFor(token *record.Token) *blockers {
@@ -82,7 +77,7 @@ func (w WaitReasons) blockersFor(token *record.Token) *blockers {
 }
 
 // describeWorkers describes a worker that has a task of a loop, but is silent or runs only other
-// work.
+// work. tasks are the next tasks of the loop.
 func (b *blockers) describeWorkers(step *loops.Step, tasks []*record.Task) string {
 	isOfLoop := func(t *record.Task) bool { return b.state.steps.StepOf(t) == step }
 	for _, task := range tasks {
@@ -157,117 +152,9 @@ func (b *blockers) describeBusyWorkers(task *record.Task) string {
 	return b.describer.WaitsFor(&task.Placing)
 }
 
+// describeBusy names a worker and the work of one of its occupants.
 func (b *blockers) describeBusy(worker *record.Worker, running *record.Task) string {
 	return "worker " + worker.ID + ", which runs " + b.nameOf(running)
-}
-
-// inTheWayOnWorker returns the tasks that run on the worker of an assigned task, if these leave it
-// no slot or resources.
-func (b *blockers) inTheWayOnWorker(task *record.Task) []*record.Task {
-	if task.State != record.Running || !b.needsOwnSlot(task) || b.isSilent(task) {
-		return nil
-	}
-	running := b.occupantsOf(workerSlots{b.state.workers.Get(task.Worker), task.Placing.Pool()})
-	if slices.Contains(running, task) {
-		return nil
-	}
-	return running
-}
-
-// isSilent reports whether the farm waits for the silent worker of an assigned task. That is the
-// only case in which WaitsFor has a text for a running task.
-func (b *blockers) isSilent(task *record.Task) bool { return b.state.WaitsFor(task) != "" }
-
-// needsOwnSlot reports whether an assigned task needs a slot. It does not if it follows an earlier
-// task of its namespace, or an earlier transaction, in the slot of that task.
-func (b *blockers) needsOwnSlot(task *record.Task) bool {
-	return task.Predecessor() == nil && (task.Home() == "" || b.state.Head(task.Home()) == task)
-}
-
-// occupantsOf returns the assigned tasks that have a slot and their resources, the oldest first.
-func (b *blockers) occupantsOf(slots workerSlots) []*record.Task {
-	if running, known := b.occupants[slots]; known {
-		return running
-	}
-	var running []*record.Task
-	var used resources.Sum
-	worker := slots.worker
-	for _, task := range worker.AssignedTasks() {
-		if task.Placing.Pool() != slots.pool || !b.needsOwnSlot(task) {
-			continue
-		}
-		// The worker starts its tasks in this order, as far as slots and resources are left.
-		asked := task.Requirement().Amounts
-		hasResources := len(running) == 0 || !slots.pool.IsOrdinary() || used.Fits(worker.Offer.Amounts, int(worker.Slots), asked)
-		if len(running) < worker.Place.SlotsIn(slots.pool) && hasResources {
-			running = append(running, task)
-			used.Add(asked)
-		}
-	}
-	b.occupants[slots] = running
-	return running
-}
-
-// describeAhead names the queued work that a task cannot pass while it waits for a busy worker. The
-// result is a clause for the end of its reason, such as "; it is behind job night, which has a
-// higher priority". It is "" if the task gets its turn anyway, or if it only waits for earlier
-// single tasks, which is the ordinary case.
-func (b *blockers) describeAhead(task *record.Task) string {
-	if !task.Placing.IsCandidate() || b.Of(task).Code != waiting.Busy {
-		return ""
-	}
-	if kept := b.describeKeptSlots(task); kept != "" {
-		return kept
-	}
-	var ahead []*record.Task
-	for _, other := range b.state.placement.Ahead(&task.Placing) {
-		ahead = append(ahead, other.Owner.(*record.Task))
-	}
-	if len(ahead) > 0 && ahead[0].Priority > task.Priority {
-		return "; it is behind " + b.nameOf(ahead[0]) + ", which has a higher priority"
-	}
-	ofJob := task.EarlierJobOfItsToken(ahead) // a task of that job, or nil
-	switch {
-	case ofJob != nil && task.By == "":
-		return "; it is behind " + b.nameOf(ofJob) + ", which only a higher --priority passes"
-	case ofJob != nil:
-		return "; it is behind " + b.nameOf(ofJob) + " of the same token, which only a higher --priority passes"
-	}
-	for i, other := range ahead {
-		// A single task, which belongs to no job or loop, usually starts soon, and is not named. But
-		// if it waits for a job of its token, it holds up the later tasks under its limit that long.
-		otherWaitsForJob := other.IsSingle() && other.EarlierJobOfItsToken(ahead[:i]) != nil
-		if task.Placing.MustFollow(&other.Placing) || (otherWaitsForJob && task.Placing.SharesLimit(&other.Placing)) {
-			return "; it is behind " + b.nameOf(other) + ", which has the same key, limit or counted resource"
-		}
-	}
-	return ""
-}
-
-// describeKeptSlots is like describeAhead, but names a loop that keeps the slots which a task could
-// use. It names a loop with a higher priority even while these slots are busy, because the task
-// would not get them afterwards either. It names another loop only if the worker has a free slot.
-func (b *blockers) describeKeptSlots(task *record.Task) string {
-	if !b.state.placement.KeepsSlots() || !task.Placing.Pool().IsOrdinary() {
-		return ""
-	}
-	for _, server := range b.state.placement.Servers(&task.Placing) {
-		step := b.state.slotReservations.LoopInTheWay(server.Owner.(*record.Worker), task)
-		if step == nil {
-			continue
-		}
-		name := "loop " + step.ID
-		if b.anonymous || !loops.SeesStep(b.token, step) {
-			name = "another loop"
-		}
-		switch {
-		case step.SlotReservation.Priority > task.Priority:
-			return "; " + name + " has a higher priority, and keeps its slots between rounds"
-		case server.HasFreeSlot():
-			return "; " + name + " keeps the free slots for its next round"
-		}
-	}
-	return ""
 }
 
 // nameOf names the job, loop or task to which a live task belongs, or only its kind if the reader

@@ -2,23 +2,23 @@ package bundle
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"maps"
 	"os"
-	"path"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 )
 
-// maxUnpublished is the number of staged files from which Write waits for the disk.
-const maxUnpublished = 4096
+// Many inputs of a job create files, and the user wants them all in one folder, as with "farm run
+// --out-dir results". The files of one input arrive as a bundle, and that input is their origin.
+// Each bundle passes three stages:
+//
+//   - Write stages its files: it copies them into a hidden folder.
+//   - setTimes gives them their modification times; see outdir_times.go.
+//   - One goroutine publishes them: it gives them their real names; see outdir_publish.go.
 
 // OutDir writes the bundles of many inputs into one folder. The first input that creates a name
 // keeps it. A different file with that name is a conflict, and goes below ConflictFolder. An OutDir
@@ -76,7 +76,9 @@ type staged struct {
 	temp     string     // its name in the staging folder; empty for a folder
 	sum      contentSum // compares it with the files of other inputs
 	checksum checksum   // identifies its content in the ledger
-	exists   bool       // the folder has all files of its bundle unchanged, so the existing file stays
+	// keepsExisting means that the folder has the whole bundle unchanged, so the existing file
+	// stays.
+	keepsExisting bool
 }
 
 // OpenOutDir creates the folder if necessary, and removes the temporary files of a killed process
@@ -125,9 +127,9 @@ func (d *OutDir) Write(origin Origin, r *Reader) error {
 		d.setTimes(files, RecentDates(r.Entries))
 		// The files of a reused result are usually in the folder already, and then keep their
 		// times.
-		allExist := origin.Reused && !origin.Failed && d.hasAllUnchanged(files)
+		isUnchanged := origin.Reused && !origin.Failed && d.hasAllUnchanged(files)
 		for i := range files {
-			files[i].exists = allExist
+			files[i].keepsExisting = isUnchanged
 		}
 		err = d.enqueue(files)
 	}
@@ -152,51 +154,13 @@ func (d *OutDir) stage(f *staged, content io.Reader) error {
 	return err
 }
 
-// setTimes sets the modification times of the staged files of a bundle. The files keep their order,
-// and should be newer than the files of earlier bundles. The clock of a file system advances in
-// steps, so two bundles would otherwise get the same time in one job and different times in the
-// next.
-//
-// The dates come from a finer clock. They end at the present, and span a microsecond for each
-// entry, which is less than the staging took. So they need no comparison with d.newest.
-func (d *OutDir) setTimes(files []staged, dates Dates) {
-	d.newestMu.Lock()
-	defer d.newestMu.Unlock()
-	if len(files) == 1 && files[0].temp != "" { // a single file needs no order within its bundle
-		d.makeNewest(files[0].temp)
-		return
-	}
-	for _, f := range files {
-		if f.temp != "" {
-			d.setTime(f.temp, dates.Of(f.Entry).Round(0)) // without the monotonic clock, as in the time of a file
-		}
-	}
-}
-
-// makeNewest makes a staged file newer than all earlier ones. The caller holds d.newestMu.
-func (d *OutDir) makeNewest(temp string) {
-	info, err := d.staging.root.Lstat(temp)
-	if err != nil {
-		return
-	}
-	if info.ModTime().After(d.newest) { // it can keep the time from its file system
-		d.newest = info.ModTime()
-		return
-	}
-	d.setTime(temp, d.newest.Add(time.Microsecond))
-}
-
-// setTime sets the modification time of a staged file. The caller holds d.newestMu.
-func (d *OutDir) setTime(temp string, date time.Time) {
-	if date.After(d.newest) {
-		d.newest = date
-	}
-	_ = d.staging.root.Chtimes(temp, time.Time{}, date) // some file systems refuse this, and the content matters more
-}
-
+// writeError adds the file and its origin to an error.
 func (d *OutDir) writeError(f *staged, err error) error {
 	return fmt.Errorf("cannot write the file %q of %s into %s: %w", f.Name, f.origin.Text, d.path, err)
 }
+
+// maxUnpublished is the number of staged files from which Write waits for the disk.
+const maxUnpublished = 4096
 
 // enqueue hands the files of one input to the goroutine that publishes, and starts it if necessary.
 func (d *OutDir) enqueue(files []staged) error {
@@ -215,180 +179,6 @@ func (d *OutDir) enqueue(files []staged) error {
 		go d.publishWaiting()
 	}
 	return nil
-}
-
-// publishWaiting publishes batches of staged files until none waits.
-func (d *OutDir) publishWaiting() {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for len(d.waiting) > 0 {
-		files := d.waiting
-		d.waiting = nil
-		d.mu.Unlock()
-		delivery, err := d.publish(files)
-		d.mu.Lock()
-		d.delivered.Files += delivery.Files
-		d.delivered.Bytes += delivery.Bytes
-		d.delivered.Conflicts = append(d.delivered.Conflicts, delivery.Conflicts...)
-		d.published += len(files)
-		d.err = cmp.Or(d.err, err)
-		d.changed.Broadcast()
-	}
-	d.publishing = false
-}
-
-// publish syncs files, moves them to their places, and notes them in the ledger. It returns the
-// first error.
-func (d *OutDir) publish(files []staged) (delivery Delivery, firstErr error) {
-	var temps []string
-	for _, f := range files {
-		if f.temp != "" {
-			temps = append(temps, f.temp)
-		}
-	}
-	if err := d.staging.sync(temps); err != nil {
-		return delivery, fmt.Errorf("cannot write into %s: %w", d.path, err)
-	}
-	var facts []fact
-	for i := range files {
-		f := &files[i]
-		name := d.place(f, &delivery)
-		if name == f.Name && !d.mayTakeName(f) {
-			name = delivery.divert(Conflict{Origin: f.origin, Name: f.Name, Existing: true})
-		}
-		if name == "" { // the folder has received this file already
-			_ = d.staging.root.Remove(f.temp) // Close tries again
-			continue
-		}
-		if err := d.move(f, name); err != nil {
-			firstErr = cmp.Or(firstErr, d.writeError(f, err))
-			continue
-		}
-		delivery.count(f.Entry)
-		facts = append(facts, d.factOf(name, f.checksum))
-		d.folders["."] = true
-		for parent := range Parents(name) {
-			d.folders[parent] = true
-		}
-	}
-	addToLedger(facts)
-	return delivery, firstErr
-}
-
-// place returns the name that a staged entry gets in the folder, or "" if the folder has received
-// that file already. Besides the clashes of names that places.place finds, it handles two cases: a
-// protected path, and a name that leads to a file which an earlier input has written under another
-// name.
-func (d *OutDir) place(f *staged, delivery *Delivery) string {
-	if !f.origin.Failed && d.fence.protectorOfName(f.Name) != "" {
-		return delivery.divert(Conflict{Origin: f.origin, Name: f.Name})
-	}
-	name := d.places.place(f.origin, f.Entry, f.sum, delivery)
-	if name != f.Name || f.Kind == Folder {
-		return name
-	}
-	old, err := os.Lstat(inFolder(d.path, name))
-	if err != nil {
-		return name
-	}
-	earlierClaim, found := d.written[versionOf(old)]
-	if !found {
-		return name
-	}
-	// The name leads to the file of an earlier input, so place the entry again against that claim.
-	d.places[name] = earlierClaim
-	return d.places.place(f.origin, f.Entry, f.sum, delivery)
-}
-
-// inFolder returns the path of a name. filepath.Join would clean the folder, which changes the
-// meaning of "link/..".
-func inFolder(folder, name string) string {
-	return folder + string(filepath.Separator) + filepath.FromSlash(name)
-}
-
-// move puts a staged entry into the folder under the given name, and remembers the file in
-// d.written.
-func (d *OutDir) move(f *staged, name string) error {
-	if _, err := filepath.Localize(strings.ToValidUTF8(name, "_")); err != nil { // Windows has further ways out of a folder
-		return errors.New("this system does not allow the name")
-	}
-	if protected := d.fence.protectorOfName(name); protected != "" {
-		return fmt.Errorf("a link leads to %s, where farm keeps its data or tokens; remove the link", protected)
-	}
-	to := inFolder(d.path, name)
-	if f.Kind == Folder {
-		return makeFolder(to)
-	}
-	// A file may replace a regular file or a link, but no folder and no special file.
-	if old, err := os.Stat(to); err == nil {
-		if old.IsDir() {
-			return errors.New("a folder has that name; to write into it, end its name with a slash in the command")
-		}
-		if !old.Mode().IsRegular() && !isLink(to) {
-			return fmt.Errorf("%s has that name; remove it", Describe(old.Mode()))
-		}
-	}
-	if f.exists && name == f.Name {
-		_ = d.staging.root.Remove(f.temp) // Close tries again
-	} else if err := d.rename(f.temp, name); err != nil {
-		return err
-	}
-	if info, err := os.Lstat(to); err == nil && versionOf(info).inode != 0 { // the user may have moved it already
-		d.written[versionOf(info)] = claim{owner: f.origin.Text, sum: f.sum}
-	}
-	return nil
-}
-
-// rename moves a file from the staging folder to a name.
-func (d *OutDir) rename(temp, name string) error {
-	from, folder, to := inFolder(d.path, temp), inFolder(d.path, path.Dir(name)), inFolder(d.path, name)
-	if err := makeFolder(folder); err != nil {
-		return err
-	}
-	err := os.Rename(from, to)
-	if errors.Is(err, syscall.EXDEV) { // the folder is on another file system
-		return d.moveAcrossDevices(from, folder, to)
-	}
-	return err
-}
-
-func isLink(path string) bool {
-	info, err := os.Lstat(path)
-	return err == nil && info.Mode()&fs.ModeSymlink != 0
-}
-
-// makeFolder is os.MkdirAll with an error that names a broken link.
-func makeFolder(path string) error {
-	err := os.MkdirAll(path, 0o777)
-	if e, ok := errors.AsType[*fs.PathError](err); ok && errors.Is(err, fs.ErrExist) {
-		return fmt.Errorf("the link %s leads to no folder; repair or remove it", filepath.Clean(e.Path))
-	}
-	return err
-}
-
-// moveAcrossDevices moves a staged file into a folder of another file system, through a staging
-// folder there.
-func (d *OutDir) moveAcrossDevices(from, folder, to string) error {
-	info, err := os.Stat(folder)
-	if err != nil {
-		return err
-	}
-	device := versionOf(info).device
-	s := d.otherDevices[device]
-	if s == nil {
-		if s, err = openStaging(folder); err != nil {
-			return err
-		}
-		d.otherDevices[device] = s
-	}
-	temp, err := s.copyIn(from)
-	if err != nil {
-		return err
-	}
-	if err := os.Rename(inFolder(s.root.Name(), temp), to); err != nil {
-		return err
-	}
-	return os.Remove(from)
 }
 
 // Flush returns when all files of earlier calls of Write are in the folder. Its result describes

@@ -69,7 +69,7 @@ func (d *OutDir) mayTakeName(f *staged) bool {
 	path := inFolder(d.path, f.Name)
 	old, err := os.Stat(path)
 	switch {
-	case d.Overwrite, f.exists: // f.exists: the folder already has an equal file with this name
+	case d.Overwrite, f.keepsExisting:
 		return true
 	case errors.Is(err, syscall.ENOTDIR): // a file has the name of one of its folders
 		return false

@@ -10,16 +10,28 @@ import (
 	"unsafe"
 )
 
-// Boxer is the Engine for yaegi v0.16. For a value of an interpreted type, yaegi stores one of two
-// structs in an interface:
-//   - A box has the value and a node of the syntax tree that knows the type. IsStandIn recognises
-//     a box. It serves for empty interfaces and for those that cells declare.
-//   - A wrapper has the value and its methods, but not its type. It serves for the interfaces of
-//     the standard library.
+// To store a value that is in an interface, the codec needs its type. But yaegi's run-time types
+// have no names: after "type ID int; var x any = ID(7)", reflection finds only an int. The content
+// of an interface has one of these forms:
 //
-// Boxer reads and makes such structs by reflection on their private fields, without importing
-// yaegi. It refuses content that has an unexpected form. Only one goroutine at a time may use a
-// Boxer.
+//   - A plain value is an ordinary Go value, like that int.
+//   - A box, which names in the code also call a stand-in, is yaegi's struct with the value and a
+//     node of the syntax tree that knows the type. It serves for empty interfaces and for those
+//     that cells declare.
+//   - A wrapper is yaegi's struct for an interface of the standard library. See yaegi_wrapper.go.
+//   - A tagged value has a tag with the name of its type. farm's engine adds tags in empty
+//     interfaces, and the codec stores none.
+//
+// Workers of earlier releases have no tags. There, the syntax around a value decides whether it
+// gets a box in an empty interface. These workers must be able to read stored values, so a tag
+// marks the value as unboxed if they would hold it without a box, and it is then stored without
+// one.
+//
+// Unbox takes content apart for the encoder. Box and Named serve the decoder.
+
+// Boxer is the Engine for yaegi v0.16. It reads and makes boxes and wrappers by reflection on their
+// private fields, without importing yaegi, and refuses content that has an unexpected form. Only
+// one goroutine at a time may use a Boxer.
 type Boxer struct {
 	// Type returns a named type that the interpreter declares, or nil if there is none.
 	Type func(pkg, name string) types.Type
@@ -34,21 +46,24 @@ type Boxer struct {
 	// Wrap returns the content that the interpreter makes when v, of static type t, is assigned
 	// to an interface of the standard library.
 	Wrap func(iface, t types.Type, v reflect.Value) (reflect.Value, error)
-	// farm's engine can add a layer to yaegi's content of an interface, such as a tag with the name
-	// of the value's type, which yaegi would forget. Open removes that layer. differs reports that
-	// the name is lost with the tag, so that the restored value will lack it. Open can be nil.
-	Open func(content reflect.Value) (inner reflect.Value, differs bool)
-	// Close tags a decoded box for an empty interface. unboxed says that the value was stored
-	// without a box; the tag keeps that fact for Unboxed. Close can be nil.
-	Close func(t types.Type, content reflect.Value, unboxed bool) reflect.Value
-	// Unboxed reports whether a worker of an earlier release, which has no tags, would hold the
-	// content of an empty interface without a box. Such workers must be able to read the value, so
-	// it is stored without a box, and sometimes without the name of its type (see omitsTypeName).
-	// Unboxed can be nil.
+
+	// The next three functions handle tags. Each can be nil.
+
+	// Open removes what farm's engine has added to content, and returns a box, a wrapper or a plain
+	// value. losesName reports that a tagged value has become a plain one, as happens if its type
+	// has no methods. Nothing then has the name of the type.
+	Open func(content reflect.Value) (inner reflect.Value, losesName bool)
+	// Unboxed reports whether the tag of some content marks the value as unboxed.
 	Unboxed func(content reflect.Value) bool
-	// Aliased is set if the restored state will differ from the one in memory. The main cause is a
-	// value in an interface that is also the memory of a variable: yaegi does not always copy such
-	// a value, but the encoding does, as Go requires. The other cause is a lost name of a type.
+	// Close is the reverse of Open: it tags a decoded box for an empty interface. If the value was
+	// stored unboxed, Close marks it so, and the next encoding stores it in the same way.
+	Close func(t types.Type, content reflect.Value, unboxed bool) reflect.Value
+
+	// Aliased is set by Unbox if the restored value will differ from the one in memory, so that the
+	// namespace decodes its variables before their next use. There are two causes:
+	//   - The value in an interface shares memory with a variable or with the interpreter. The
+	//     encoding copies the value, as Go requires.
+	//   - The value is stored without the name of its type.
 	Aliased bool
 
 	donors map[string]reflect.Value // the results of Donor, by the id of the type
@@ -57,20 +72,28 @@ type Boxer struct {
 // errUnknownContent is returned for interface content whose type cannot be determined.
 var errUnknownContent = errors.New("of a type declared in a cell, in an interface that does not record the type")
 
-// Unbox implements Engine.
+// Unbox implements Engine. It returns a nil type for a value that is stored as a plain value.
 func (b *Boxer) Unbox(iface types.Type, v reflect.Value) (t types.Type, inner reflect.Value, err error) {
-	unboxed := b.isUnboxed(v)
+	unboxed := b.isUnboxed(v) // before Open removes the tag
 	if b.Open != nil {
-		var differs bool
-		v, differs = b.Open(v)
-		b.Aliased = b.Aliased || differs
+		var losesName bool
+		v, losesName = b.Open(v)
+		b.Aliased = b.Aliased || losesName
 	}
-	if IsWrapper(v.Type()) {
+	switch {
+	case IsWrapper(v.Type()):
 		return b.unwrap(v)
+	case IsStandIn(v.Type()):
+		return b.readBox(v, unboxed)
 	}
-	if !IsStandIn(v.Type()) {
-		return nil, v, nil
-	}
+	return nil, v, nil
+}
+
+func (b *Boxer) isUnboxed(content reflect.Value) bool { return b.Unboxed != nil && b.Unboxed(content) }
+
+// readBox returns the type and value in a box, which can contain further boxes. The type is nil if
+// the box holds nil, or if the value is stored without the name of its type.
+func (b *Boxer) readBox(v reflect.Value, unboxed bool) (t types.Type, inner reflect.Value, err error) {
 	defer func() { // reflection panics if yaegi's private fields have an unexpected form
 		if r := recover(); r != nil {
 			err = errUnknownContent
@@ -98,34 +121,6 @@ func (b *Boxer) Unbox(iface types.Type, v reflect.Value) (t types.Type, inner re
 		return nil, v, nil
 	}
 	return t, v, nil
-}
-
-func (b *Boxer) isUnboxed(content reflect.Value) bool { return b.Unboxed != nil && b.Unboxed(content) }
-
-// omitsTypeName reports whether a value of type t in an empty interface is stored as a plain Go
-// value, without the name of the type. Workers of earlier releases must be able to read the value,
-// and they find a named type only if it declares a method or implements a declared interface.
-func (b *Boxer) omitsTypeName(t types.Type, rt reflect.Type) bool {
-	if p, ok := t.(*types.Pointer); ok {
-		t = p.Elem()
-	}
-	named, isNamed := types.Unalias(t).(*types.Named)
-	if !isNamed || named.NumMethods() > 0 || PlanOfReflect(rt).Unfindable() != "" {
-		return false
-	}
-	return !slices.ContainsFunc(b.Types(), func(other *types.Named) bool {
-		iface, ok := other.Underlying().(*types.Interface)
-		return ok && iface.NumMethods() > 0 && types.Implements(t, iface)
-	})
-}
-
-// isDeclared reports whether t is a named type of the namespace, or a pointer to one.
-func isDeclared(t types.Type) bool {
-	if p, ok := t.(*types.Pointer); ok {
-		t = p.Elem()
-	}
-	named, ok := t.(*types.Named)
-	return ok && named.Obj().Pkg() != nil && named.Obj().Pkg().Path() == DeclaredPath
 }
 
 // standInParts returns the two fields of a box: the node that knows the type, and the value. Both
@@ -157,104 +152,29 @@ func (b *Boxer) parseType(text string) types.Type {
 	return t
 }
 
-// IsWrapper reports whether yaegi uses a type to give interpreted values the methods of a
-// standard library interface. Such a struct has the value in the field IValue and one field for
-// each method.
-func IsWrapper(rt reflect.Type) bool {
-	return rt.Kind() == reflect.Struct && strings.HasPrefix(rt.Name(), "_") && strings.Contains(rt.PkgPath(), "yaegi") &&
-		rt.NumField() > 1 && rt.Field(0).Name == "IValue"
-}
-
-// unwrap returns the type and value in a wrapper. The wrapper does not store the type, so unwrap
-// searches the namespace for a type with the same methods and memory layout. It refuses the value
-// if several types match. For some structs the interpreter keeps only a part of the value. unwrap
-// refuses these too.
-func (b *Boxer) unwrap(wrapper reflect.Value) (types.Type, reflect.Value, error) {
-	v := wrapper.Field(0).Elem()
-	if b.Types == nil || !v.IsValid() {
-		return nil, wrapper, errUnknownContent
+// omitsTypeName reports whether an unboxed value of type t is stored as a plain value of the
+// run-time type rt. Workers of earlier releases must be able to read the value, and they find a
+// named type only if it declares a method or implements a declared interface. Any other named type
+// loses its name, provided that a decoder can find rt.
+func (b *Boxer) omitsTypeName(t types.Type, rt reflect.Type) bool {
+	if p, ok := t.(*types.Pointer); ok {
+		t = p.Elem()
 	}
-	b.Aliased = true // the wrapper's methods use memory of the interpreter that other values share
-	var matches []types.Type
-	partialMatch := "" // the name of a struct of which the wrapper could hold only one field
-	for _, named := range b.Types() {
-		for _, t := range [...]types.Type{named, types.NewPointer(named)} {
-			if types.IsInterface(named) || !hasMethods(t, wrapper.Type()) {
-				continue
-			}
-			switch {
-			case fitsWrapped(t, v.Type()):
-				matches = append(matches, t)
-			case t == types.Type(named) && partFitsWrapped(named, v.Type()):
-				partialMatch = named.Obj().Name()
-			}
-		}
-	}
-	switch {
-	case len(matches) == 1 && partialMatch == "":
-		return matches[0], v, nil
-	case len(matches) == 0 && partialMatch != "":
-		return nil, wrapper, fmt.Errorf("a struct of type %s in an interface of the standard library, of which yaegi stores only a part: use a pointer", partialMatch)
-	case len(matches) == 0:
-		return nil, wrapper, errUnknownContent
-	}
-	names := make([]string, 0, len(matches)+1)
-	for _, t := range matches {
-		names = append(names, shortType(t))
-	}
-	if partialMatch != "" {
-		names = append(names, partialMatch)
-	}
-	return nil, wrapper, fmt.Errorf("of type %s in an interface of the standard library, because yaegi cannot distinguish types with the same methods and memory layout", strings.Join(names, " or "))
-}
-
-// shortType returns a type without the names of packages.
-func shortType(t types.Type) string {
-	return types.TypeString(t, func(*types.Package) string { return "" })
-}
-
-// hasMethods reports whether a type has the methods for which a wrapper has fields.
-func hasMethods(t types.Type, wrapper reflect.Type) bool {
-	set := types.NewMethodSet(t)
-	// After IValue, the field WRead stands for the method Read.
-	for i := 1; i < wrapper.NumField(); i++ {
-		if set.Lookup(nil, strings.TrimPrefix(wrapper.Field(i).Name, "W")) == nil {
-			return false
-		}
-	}
-	return true
-}
-
-// fitsWrapped reports whether a wrapper stores a complete value of static type t as a Go value of
-// type rt.
-func fitsWrapped(t types.Type, rt reflect.Type) bool {
-	// A wrapper keeps only one field of a struct.
-	if s, ok := t.Underlying().(*types.Struct); ok && s.NumFields() > 0 {
+	named, isNamed := types.Unalias(t).(*types.Named)
+	if !isNamed || named.NumMethods() > 0 {
 		return false
 	}
-	return PlanOf(t, rt).Kind != Refused && pointeeSupported(t, rt)
-}
-
-// pointeeSupported reports whether the type behind a pointer can be stored, and true for any other
-// type. A plan can refuse that type without refusing the pointer.
-func pointeeSupported(t types.Type, rt reflect.Type) bool {
-	p, ok := t.Underlying().(*types.Pointer)
-	return !ok || PlanOf(p.Elem(), rt.Elem()).Kind != Refused
-}
-
-// partFitsWrapped reports whether rt can be the part that the interpreter keeps of a struct: its
-// last field that is not a nil interface. Only the very last field is examined. If that is an
-// interface, it can hold anything or be nil, so any rt counts as fitting.
-func partFitsWrapped(t types.Type, rt reflect.Type) bool {
-	s, ok := t.Underlying().(*types.Struct)
-	if !ok {
+	if PlanOfReflect(rt).Unfindable() != "" { // no decoder could read the plain value
 		return false
 	}
-	last := s.NumFields() - 1
-	return last >= 0 && (types.IsInterface(s.Field(last).Type()) || PlanOf(s.Field(last).Type(), rt).Kind != Refused)
+	return !slices.ContainsFunc(b.Types(), func(other *types.Named) bool {
+		iface, ok := other.Underlying().(*types.Interface)
+		return ok && iface.NumMethods() > 0 && types.Implements(t, iface)
+	})
 }
 
-// Box implements Engine.
+// Box implements Engine. It makes a wrapper for an interface of the standard library, and otherwise
+// a box.
 func (b *Boxer) Box(iface types.Type, rt reflect.Type, t types.Type, v reflect.Value) (reflect.Value, error) {
 	if rt.Kind() == reflect.Interface && rt.NumMethod() > 0 {
 		if iface == nil && rt == ErrorType { // field of a standard library type
@@ -265,7 +185,9 @@ func (b *Boxer) Box(iface types.Type, rt reflect.Type, t types.Type, v reflect.V
 		}
 		return b.Wrap(iface, t, v)
 	}
-	const storedUnboxed = false // decoder.boxIfDeclared handles the other values
+	// The decoder calls Box only for a value that was stored with a box. For an unboxed value,
+	// decoder.boxIfDeclared calls box directly.
+	const storedUnboxed = false
 	return b.box(rt, t, v, storedUnboxed)
 }
 
@@ -328,4 +250,13 @@ func (b *Boxer) donor(t types.Type) (reflect.Value, error) {
 	}
 	b.donors[id] = donor
 	return donor, nil
+}
+
+// isDeclared reports whether t is a named type of the namespace, or a pointer to one.
+func isDeclared(t types.Type) bool {
+	if p, ok := t.(*types.Pointer); ok {
+		t = p.Elem()
+	}
+	named, ok := t.(*types.Named)
+	return ok && named.Obj().Pkg() != nil && named.Obj().Pkg().Path() == DeclaredPath
 }

@@ -2,10 +2,8 @@ package sim
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"farm/internal/agent/attempts"
@@ -13,15 +11,20 @@ import (
 	"farm/scheduler/record"
 )
 
-// This file has the interval loop, which stores its variables only now and then, with its program
-// and its checks. In each round, each member runs a part, which pays one member and greets one
-// member; some greetings are answered. Each call appends its tag, such as "pay7", to the variable
-// roundsKey of its member.
+// A loop with store intervals commits many rounds at once, and repeats them after a fault. The
+// simulator must show that the committed variables are right all the same. For that it has the
+// interval loop, whose namespaces are its members.
 //
-// Deterministic code would hide a mixture of two attempts. So each part pays a random amount to
-// another member, and the total must stay 0. The tasks of such a loop can be repeated and can
-// vanish, so the checker does not predict them, but learns of them from the state. It compares the
-// namespaces with the content that they have in an unbroken loop: one that runs without faults.
+// In each round, each member runs a part, which pays one member and greets one member; some
+// greetings are answered. Each of these calls appends its tag to the variable roundsKey of its
+// member: a payment in round 7 appends "pay7". The tags are predictable, so they show a lost or
+// doubled call. They would hide a mixture of two attempts, so the amounts are random, and the total
+// of all members must stay 0.
+//
+// With Plan.effects, the calls also have side effects, such as timers and requests (see
+// effects.go). These are unrelated to the scheduler's record.Effect.
+//
+// This file plans the loop and runs its calls. intervals_check.go checks the result.
 
 const (
 	intervalLoopID    = "plate" // no other step shares its namespaces
@@ -69,6 +72,7 @@ func (p *planner) addIntervalLoop() {
 		case 1:
 			p.add(Event{At: at, Do: doMeddle, ID: intervalLoopID, Op: oneOf(p, opCancel, opRetry), N: int64(p.intN(100))})
 		default:
+			// The namespace s is a member of every group.
 			p.add(Event{At: at, Do: doSubmit, ID: fmt.Sprint("visit", i), NS: "s", Op: opAppend})
 		}
 	}
@@ -106,14 +110,14 @@ func (w *worker) runInIntervalLoop(exec *execution, report *attempts.Report) {
 	if exec.failAsPlanned(report.Complete) {
 		return
 	}
-	roll := hashOf(fmt.Sprint(exec.Task, exec.Number))
+	roll := hashOf(fmt.Sprint(exec.Task, exec.Number)) // stands for a random number
 	if !w.world.plan.undisturbed {
-		if roll%300 == 0 {
+		if fails := roll%300 == 0; fails {
 			report.Ending = []api.Ending{api.Ending_FAILURE, api.Ending_PERMANENT}[roll/300%2]
 			return
 		}
-		if roll%60 == 1 && !w.world.plan.hasOnlyPlannedEnds() {
-			cutsLink := roll%120 == 1
+		if lacksMemory := roll%60 == 1; lacksMemory && !w.world.plan.hasOnlyPlannedEnds() {
+			cutsLink := roll%120 == 1 // in half of these cases
 			w.after(w.world.plan.Task/4, func() { w.dropWorkingCopies(cutsLink) })
 		}
 	}
@@ -158,8 +162,8 @@ func (e *execution) runCall(report *attempts.Report, amount int) {
 			e.sendInLoop(complete, place.Group[e.work.n], work{op: opThank})
 		}
 	}
-	// In a plan with effects, the first member sometimes removes itself. opInherit passes its money
-	// on, so that the total stays 0.
+	// With Plan.effects, the first member sometimes removes itself. opInherit passes its money on,
+	// so that the total stays 0.
 	if e.tag() == e.worker.world.plan.removingTag(place.Round, place.Position, size) {
 		e.sendInLoop(complete, place.Group[1], work{op: opInherit, n: total})
 		complete.Removes = true
@@ -189,192 +193,4 @@ func (e *execution) tag() string {
 		tag += fmt.Sprint("by", e.work.n)
 	}
 	return tag
-}
-
-// tagsIn returns the tags of a member's calls in one round, in order and each with a space. A
-// removalMark follows the tag of a call that removes the member. size is the number of members.
-func (p *Plan) tagsIn(round, position, size int) (tags []string) {
-	remover := p.removingTag(round, position, size)
-	isRemoved := false
-	add := func(op, suffix string) {
-		tag := op + strconv.Itoa(round) + suffix
-		if tag == remover {
-			tags = append(tags, tag+" "+removalMark)
-			isRemoved = true
-			return
-		}
-		tags = append(tags, tag+" ")
-	}
-	add(opTurn, "")
-	for sender := range size {
-		if (sender+round)%size == position {
-			add(opPay, "")
-		}
-		// The removal cancels the member's greeting to itself.
-		isCancelled := isRemoved && sender == position
-		if round%size == position && !isCancelled {
-			add(opGreet, "by"+strconv.Itoa(sender))
-		}
-	}
-	if round%thankEvery == 0 && round%size != position {
-		add(opThank, "")
-	}
-	return tags
-}
-
-// unbrokenMember returns the variable roundsKey of a member after some rounds, and then its value
-// after each call of the next round.
-func (p *Plan) unbrokenMember(rounds, position, size int) []string {
-	var tags strings.Builder
-	for round := 1; round <= rounds; round++ {
-		tags.WriteString(strings.Join(p.tagsIn(round, position, size), ""))
-	}
-	values := []string{afterRemovals(tags.String())}
-	for _, tag := range p.tagsIn(rounds+1, position, size) {
-		values = append(values, afterRemovals(values[len(values)-1]+tag))
-	}
-	return values
-}
-
-// unbrokenNews returns the variable roundsKey of newsReceiver after some rounds.
-func unbrokenNews(rounds int) (tags string) {
-	for round := newsEvery; round <= rounds; round += newsEvery {
-		tags += fmt.Sprintf("%s%d ", opNews, round)
-	}
-	return tags
-}
-
-// hasStoreIntervals reports whether a step is the interval loop. s can be nil.
-func (s *expectedStep) hasStoreIntervals() bool { return s != nil && s.id == intervalLoopID }
-
-// findIntervalTasks adds the tasks that the loop has created in a command to the checker's tasks
-// and to its step, because the checker cannot predict them. A task that has ended already shows
-// only in the effects.
-func (c *checker) findIntervalTasks(effects []record.Effect) {
-	step := c.steps[intervalLoopID]
-	if step == nil {
-		return
-	}
-	var list []*record.Task
-	for _, effect := range effects {
-		if effect.Task != nil {
-			list = append(list, effect.Task)
-		}
-	}
-	const noLimit = 1 << 30
-	for _, actual := range append(list, c.state.Live("", "", noLimit)...) {
-		isOfLoop := strings.HasPrefix(actual.ID, intervalLoopID+"/") || strings.HasPrefix(actual.ID, chosenPrefix)
-		if c.tasks[actual.ID] == nil && isOfLoop {
-			c.addToStep(step, actual.ID, actual.Namespace, readWork(actual.ReadBody()))
-		}
-	}
-}
-
-// hasOpenStoreInterval reports whether a task of the loop must run on a working copy, or the loop
-// uses the fast path.
-func (c *checker) hasOpenStoreInterval(step *expectedStep) bool {
-	needsWorkingCopy := func(task *expectedTask) bool { return c.workingCopyOf(task.id).StoreInterval != 0 }
-	return len(c.state.FastPaths(0)) > 0 || slices.ContainsFunc(step.unfinished(), needsWorkingCopy)
-}
-
-// checkIntervalLoop checks that the committed state is one that an unbroken loop could have.
-func (c *checker) checkIntervalLoop(step *expectedStep) {
-	for _, name := range append(slices.Clone(step.group), newsReceiver, effectReceiver) {
-		c.adoptNamespace(name)
-	}
-	got := c.state.StepInfo(step.id, nil)
-	if got == nil || step.isGivenUp() {
-		return
-	}
-	if int(got.Done) < step.loop.round {
-		c.world.fail("stretch", "the stored rounds fall from %d to %d", step.loop.round, got.Done)
-	}
-	if int(got.Done) > step.loop.round+1 {
-		c.world.stats.stores++
-	}
-	if strings.Contains(got.StoresBecause, "lacks memory") && int(got.Done) > step.loop.round {
-		c.world.stats.storesForMemory++
-	}
-	if int(got.Losses) > step.loop.losses {
-		c.checkNewLoss(got)
-	}
-	c.world.stats.lostIntervals += int(got.Losses) - step.loop.losses
-	step.loop.round, step.loop.losses = int(got.Done), int(got.Losses)
-	// A later loop with the same ID begins with the variables that the first has left.
-	isFirstRun := slices.IndexFunc(c.allSteps, (*expectedStep).hasStoreIntervals) == slices.Index(c.allSteps, step)
-	// A store can take several log entries to commit, and some namespaces are then ahead of Done.
-	isCommitting := got.Storing && got.Cells == 0 // Cells counts the live parts
-	if isFirstRun && !isCommitting {
-		// An ordinary round commits each call, so the namespaces can show a part of that round.
-		isInOrdinaryRound := got.RunningRound != got.Done && !c.hasOpenStoreInterval(step)
-		c.compareWithUnbroken(step, got.Done, !isInOrdinaryRound)
-		c.checkIntervalIsUninterrupted(step)
-	}
-	if c.world.plan.undisturbed {
-		c.checkFailedLoop(step, got)
-	}
-}
-
-// compareWithUnbroken checks the namespaces of the loop after done stored rounds. If isExact is
-// false, they may also show some calls of the next round.
-func (c *checker) compareWithUnbroken(step *expectedStep, done uint64, isExact bool) {
-	compare := func(name string, values []string) {
-		if isExact {
-			values = values[:1]
-		}
-		if got := c.namespace(name).items[roundsKey]; !slices.Contains(values, got) {
-			c.world.fail("stretch", "after %d stored rounds, %s has %q", done, name, got)
-		}
-	}
-	compare(newsReceiver, []string{unbrokenNews(int(done)), unbrokenNews(int(done) + 1)})
-	sum := 0
-	unbroken := step.loop.unbroken
-	for position, name := range step.group {
-		if len(unbroken[int(done)]) == position { // fills the cache, one member after the other
-			unbroken[int(done)] = append(unbroken[int(done)], c.world.plan.unbrokenMember(int(done), position, len(step.group)))
-		}
-		compare(name, unbroken[int(done)][position])
-		total, _ := strconv.Atoi(c.namespace(name).items[totalKey])
-		sum += total
-	}
-	if isExact && sum != 0 {
-		c.world.fail("stretch", "after %d stored rounds, the total is %d", done, sum)
-	}
-}
-
-// checkIntervalIsUninterrupted checks that no other work gets its turn in the loop's namespaces
-// during a store interval: the first task of each namespace queue must run on a working copy.
-func (c *checker) checkIntervalIsUninterrupted(step *expectedStep) {
-	if !c.hasOpenStoreInterval(step) {
-		return
-	}
-	for _, name := range append(slices.Clone(step.group), newsReceiver) {
-		actual := c.state.Head(name)
-		if actual != nil && c.state.WorkingCopyOf(actual).StoreInterval == 0 {
-			c.world.fail("stretch", "task %s is first in %s during a stretch", actual.ID, name)
-		}
-	}
-}
-
-// adoptNamespace copies the version and the variables of a namespace from the state into the model,
-// which cannot predict them. It first checks that the loop has not changed the item "log", which
-// only other tasks write.
-func (c *checker) adoptNamespace(name string) {
-	ns, actual := c.namespace(name), c.state.Namespace(name)
-	items, version := namespaceItems(c.state, name), uint64(0)
-	if actual != nil {
-		version = actual.Version
-	}
-	if version == ns.version() && maps.Equal(items, ns.items) {
-		return
-	}
-	c.followStoredEffects(items)
-	if items["log"] != ns.items["log"] {
-		c.world.fail("stretch", "the loop has changed the log of %s from %q to %q", name, ns.items["log"], items["log"])
-	}
-	ns.items = items
-	ns.versions = ns.versions[:min(version, ns.version())] // a removal lowers the version
-	for ns.version() < version {
-		ns.versions = append(ns.versions, items)
-	}
 }

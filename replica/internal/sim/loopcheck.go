@@ -21,7 +21,7 @@ type expectedLoop struct {
 	// mayCut means that the loop was once stopped at a feature level at which a stop can drop a
 	// round.
 	mayCut bool
-	round  int               // the newest round that has begun
+	round  int               // the newest round that has begun; in the interval loop, the stored rounds
 	seen   int               // round of the newest part; checkLoop raises round to seen
 	left   map[string][]work // work that remains in the present round, by namespace
 	losses int               // store intervals that the loop has lost

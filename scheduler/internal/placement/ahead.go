@@ -36,8 +36,8 @@ func (t *Task) competesWith(other *Task) bool {
 }
 
 // MustFollow reports whether a task must wait for an earlier task of another owner, instead of
-// taking turns with it. Owners, which are tokens and loops, usually take turns. But only two jobs
-// do so if their tasks have the same key, limited queue or counted resource; see owner.go.
+// taking turns with it. That is so if SharesLimit is true, unless both tasks belong to jobs or both
+// are single tasks. Owners are tokens and loops; see owner.go.
 func (t *Task) MustFollow(earlier *Task) bool {
 	hasOwner := t.shares().ofOwner != nil
 	return hasOwner && t.shares().mustFollow(earlier.shares()) && t.SharesLimit(earlier)
