@@ -120,17 +120,11 @@ func (s *State) runNow(schedule *record.Schedule, id string) record.Result {
 	}
 	r := s.submitScheduled(schedule, &task)
 	if r.Code == record.OK {
-		recordRun(schedule, task.ID)
+		schedule.Fired++
+		schedule.LastTask, schedule.Problem = task.ID, ""
 		s.schedules.Put(schedule)
 	}
 	return r
-}
-
-// recordRun counts a task that a schedule has submitted.
-func recordRun(schedule *record.Schedule, taskID string) {
-	schedule.Fired++
-	schedule.LastTask = taskID
-	schedule.Problem = ""
 }
 
 // handOverSchedule gives the later tasks of a schedule the rights of another token.
@@ -205,7 +199,8 @@ func (s *State) fireAt(schedule *record.Schedule, at int64) record.Result {
 		schedule.Problem = fmt.Sprintf("%s: a task of another token has this ID", task.ID)
 		schedule.RecordSkip(s.Level >= since.CountedMisses)
 	case r.Code == record.OK, r.Code == record.Duplicate: // Duplicate: a removed schedule of this name submitted the task
-		recordRun(schedule, task.ID)
+		schedule.Fired++
+		schedule.LastTask, schedule.Problem = task.ID, ""
 	default:
 		schedule.Problem = fmt.Sprintf("%s: %s: %s", task.ID, r.Code, r.Detail)
 		if r.Full && s.Level >= since.WaitingSchedules { // the farm has room again when other tasks end
