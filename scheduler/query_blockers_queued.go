@@ -33,7 +33,7 @@ func (b *blockers) describeAhead(task *record.Task) string {
 		return "; it is behind " + b.nameOf(ahead[0]) + ", which has a higher priority"
 	}
 	if ofJob := task.EarlierJobOfItsToken(ahead); ofJob != nil {
-		if task.By == "" { // the farm has no tokens
+		if task.By == "" { // it was submitted without a token
 			return "; it is behind " + b.nameOf(ofJob) + ", which only a higher --priority passes"
 		}
 		return "; it is behind " + b.nameOf(ofJob) + " of the same token, which only a higher --priority passes"

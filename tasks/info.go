@@ -50,7 +50,7 @@ type Info struct {
 	Type      string            // Go type of Value
 	Missing   string            // if the task has a result that is not in Value, the reason, for example its size
 	Shown     string            // the result for people, like Variable.Shown; only the beginning of the result if Missing is set
-	Results   []json.RawMessage // results of a call with Inputs, in their order; nil if an input has failed, or its result has no JSON
+	Results   []json.RawMessage // results of a call with Inputs, in their order; an element is nil if its input has failed, or its result has no JSON
 	Failed    []*InputError     // inputs that failed, if the call failed for some of them; without InputError.Input
 	Stdout    string            // output of the last attempt, after its end
 	Stderr    string

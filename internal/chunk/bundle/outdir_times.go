@@ -13,8 +13,8 @@ import "time"
 //     if that is after d.newest, and otherwise gets d.newest plus a microsecond.
 //   - The files of any other bundle get their times from the finer clock of the process, whatever
 //     d.newest is. With 100 entries, these times lie in the last 100 microseconds. Staging the
-//     entries has taken longer, so the times are after those of the bundles that were written
-//     before.
+//     entries has taken longer, so the times are after those of the bundles whose Write had returned
+//     before. Bundles that are written concurrently have no order.
 
 // setTimes sets the modification times of the staged files of a bundle. dates are the RecentDates
 // of its entries.

@@ -56,7 +56,8 @@ type Boxer struct {
 	// Unboxed reports whether the tag of some content marks the value as unboxed.
 	Unboxed func(content reflect.Value) bool
 	// Close is the reverse of Open: it tags a decoded box for an empty interface. If the value was
-	// stored unboxed, Close marks it so, and the next encoding stores it in the same way.
+	// stored unboxed, Close marks it so, and the next encoding stores it in the same way. A type
+	// without methods gets neither the tag nor the mark.
 	Close func(t types.Type, content reflect.Value, unboxed bool) reflect.Value
 
 	// Aliased is set by Unbox if the restored value will differ from the one in memory, so that the
