@@ -50,6 +50,8 @@ var busyTraffic = Traffic{Clients: 24, Mix: defaultMix, Pause: 30 * time.Millise
 var readTraffic = Traffic{Clients: 24, Mix: map[string]int{opAdd: 20, opRead: 100, opSet: 4, opGet: 20, opSwap: 4}, Pause: 20 * time.Millisecond}
 
 // Scenarios returns all scenarios in the order in which "all" runs them.
+//
+//nolint:funlen // a table, which as a variable would slow the start of each command
 func Scenarios() []Scenario {
 	return []Scenario{
 		{

@@ -133,8 +133,6 @@ func DecodeCommand(r *wire.Reader) (Command, error) {
 
 // DecodeCommandOfType reads a command without an extension, after its type byte. It handles the
 // prefixes and the commands whose readers can fail, and leaves all others to readSimpleCommand.
-//
-//nolint:gocyclo // one case for each type
 func DecodeCommandOfType(r *wire.Reader, cmdType byte) (Command, error) {
 	var c Command
 	var err error

@@ -109,7 +109,7 @@ func (f *rowFile) writeTable(ctx context.Context, out *tablefile.Output) error {
 	if err := f.writeLines(ctx, table); err != nil {
 		return err
 	}
-	stop := context.AfterFunc(ctx, func() { table.Close() }) // interrupts the writer
+	stop := context.AfterFunc(ctx, func() { _ = table.Close() }) // interrupts the writer
 	defer stop()
 	notes, err := out.WriteTable(table, f.RawCSV)
 	f.notes = append(f.notes, notes...)

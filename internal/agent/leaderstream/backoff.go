@@ -52,11 +52,11 @@ func (b *backoff) next(now time.Time) time.Duration {
 		return jitter(dialDelayMin)
 	}
 	const maxDoublings = 8 // keeps the shift from overflowing
-	slowness := time.Duration(Slowness(b.beat))
-	doubled := (slowness * dialDelayMin) << min(b.failures-1, maxDoublings)
+	slowness := Slowness(b.beat)
+	doubled := (time.Duration(slowness) * dialDelayMin) << min(b.failures-1, maxDoublings)
 	// The limit grows to a tenth of the outage so far.
 	outage := now.Sub(b.failingSince)
-	limit := max(slowness*dialDelayMax, min(outage/10, outageDelayMax))
+	limit := max(time.Duration(slowness)*dialDelayMax, min(outage/10, outageDelayMax))
 	return jitter(min(doubled, limit))
 }
 

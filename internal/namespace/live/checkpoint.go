@@ -134,8 +134,8 @@ func (s *hostPackages) loadCheckpoint(v any) (bool, error) {
 		return false, checkpointError("LoadCheckpoint", err)
 	}
 	scope := s.submissions.Load().currentScope()
-	if scope.refusal() != nil { // code that cannot save has nothing to load
-		return false, nil
+	if scope.refusal() != nil {
+		return false, nil //nolint:nilerr // code that cannot save has nothing to load
 	}
 	if err := scope.checkType(v); err != nil {
 		return false, checkpointError("LoadCheckpoint", err)

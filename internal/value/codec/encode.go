@@ -309,7 +309,7 @@ func (w *writer) bodiesPostponingMaps(firstMap int) error {
 		if i == len(w.objects) { // only postponed maps are left
 			i, postponed = postponed[0], postponed[1:]
 		} else {
-			bodies = append(bodies, nil)
+			bodies = append(bodies, nil) //nolint:makezero // the index is the number of the object
 			if w.objects[i].hasRefKeys {
 				postponed = append(postponed, i)
 				continue

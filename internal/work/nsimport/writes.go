@@ -66,14 +66,14 @@ type callCheck struct {
 }
 
 // callWrites reports whether a call through the namespace's alias seems to change the namespace.
-func (cc *callCheck) callWrites(c call) bool {
+func (c *callCheck) callWrites(made call) bool {
 	switch {
-	case !cc.Variables[c.member] && cc.Sources[c.member] == nil:
+	case !c.Variables[made.member] && c.Sources[made.member] == nil:
 		return true // a task that runs earlier may yet declare the member
-	case c.method == "":
-		return cc.writes(c.member)
+	case made.method == "":
+		return c.writes(made.member)
 	}
-	return cc.writes("." + c.method)
+	return c.writes("." + made.method)
 }
 
 // Methods that change their receiver: those of package coord, and the beginnings of names in the

@@ -28,8 +28,8 @@ const (
 	format = 1 // the first byte of each record
 )
 
-// NamespacePrefix, followed by the name of a namespace, is the key of the record of its ledger. A
-// new ledger has that record only after Settle.
+// NamespacePrefix and the name of a namespace form the key of the record of its ledger. A new
+// ledger has that record only after Settle.
 const NamespacePrefix = ledgerPrefix
 
 // sweptAtOnce is the number of records of removed ledgers that one call of Sweep deletes.

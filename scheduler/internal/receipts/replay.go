@@ -165,9 +165,7 @@ func (r *Replay) Prepare(tokenID string, at record.Moment) record.Result {
 	}
 	resumes := r.command.Resume
 	hasLoss := len(r.lostMembers) > 0 || r.isEffectGone()
-	// The resumption of a loop that has a record accepts the losses, instead of running again.
-	resumesLoop := resumes && r.isLoop() && r.step != nil && !r.step.Undone
-	runsAgain := hasLoss && r.canRunAgain() && !resumesLoop
+	runsAgain := hasLoss && r.canRunAgain() && !r.resumesLoop()
 	if !resumes && !r.isSingle() {
 		isStuck := hasLoss && !runsAgain
 		if result := r.checkReplay(isStuck); result.Code != record.OK {
@@ -195,6 +193,12 @@ func (r *Replay) Prepare(tokenID string, at record.Moment) record.Result {
 		return r.restoreRecord(tokenID, at)
 	}
 	return record.Result{Code: record.OK}
+}
+
+// resumesLoop reports whether the command resumes a loop that has a record. Such a command accepts
+// the losses, instead of running again.
+func (r *Replay) resumesLoop() bool {
+	return r.command.Resume && r.isLoop() && r.step != nil && !r.step.Undone
 }
 
 // isBeingRemovedOrUndone reports whether the record is being removed, or its undo has left an

@@ -76,8 +76,8 @@ func (n *notebook) findTargets(ctx context.Context, conn *tasks.Client, args []s
 // selectionOf returns the selection for a choice, which can also be a number of namespaces.
 func (n *notebook) selectionOf(choice string) (string, error) {
 	count, err := strconv.Atoi(choice)
-	if err != nil { // the choice is no number
-		return choice, nil
+	if err != nil {
+		return choice, nil //nolint:nilerr // the choice is no number
 	}
 	if count < 1 || count > maxTargets {
 		return "", usage.Errorf("the number of namespaces must be 1 to %d", maxTargets)
