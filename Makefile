@@ -109,7 +109,7 @@ bench-peers: build ## compare farm with NATS, Python, ipyparallel, GNU parallel,
 bench-all: build ## measure the figures of docs/performance.md, in 20 to 40 minutes; needs root, and the tools of bench-peers
 	for run in 1 2 3; do bin/farm bench --runs 1 --in-flight 1 --in-flight 256 || exit; done
 	for run in 1 2 3; do bin/farm bench --runs 1 --only workers --workers 1000 || exit; done
-	$(MAKE) bench-peers ROUNDS=3 PEERS="-in-flight 256 -only contexts,methods,rounds,objects,reads,tasks,map,commands,small,files $(PEERS)"
+	$(MAKE) bench-peers ROUNDS=3 PEERS="-in-flight 256 -loop-seconds 2 -only contexts,methods,rounds,objects,reads,tasks,map,commands,small,files $(PEERS)"
 	$(GO) test ./cmd/farm/internal/bench -run XXX -count 3 -bench Shapes/./method -benchtime 7x
 	$(GO) test ./cmd/farm/internal/bench -run XXX -count 3 -bench Writes -benchtime 7x
 	$(GO) test ./cmd/farm/internal/bench -run XXX -count 3 -bench Submit -benchtime 9x
