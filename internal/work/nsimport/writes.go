@@ -102,7 +102,7 @@ func (c *callCheck) writes(name string) bool {
 
 // bodyWrites reports whether the function in src assigns to a variable of the namespace or into a
 // parameter, or calls a function or method that writes.
-func (cc *callCheck) bodyWrites(src string) bool {
+func (c *callCheck) bodyWrites(src string) bool {
 	list := scan(src)
 	body := slices.IndexFunc(list, func(l lexeme) bool { return l.kind == token.LBRACE })
 	if body < 0 || list[0].kind != token.FUNC {
@@ -110,13 +110,13 @@ func (cc *callCheck) bodyWrites(src string) bool {
 	}
 	parameters := identifiers(list[:body])
 	effects := sideEffectsOf(list[body:])
-	isGlobal := func(name string) bool { return cc.Variables[name] && !effects.locals[name] && !parameters[name] }
+	isGlobal := func(name string) bool { return c.Variables[name] && !effects.locals[name] && !parameters[name] }
 	assignmentWrites := func(a assignment) bool { return isGlobal(a.root) || (a.inside && parameters[a.root]) }
-	callWrites := func(c call) bool {
-		if c.member == "" { // a function
-			return cc.writes(c.root)
+	callWrites := func(made call) bool {
+		if made.member == "" { // a function
+			return c.writes(made.root)
 		}
-		return (isGlobal(c.root) || parameters[c.root]) && cc.writes("."+c.lastName())
+		return (isGlobal(made.root) || parameters[made.root]) && c.writes("."+made.lastName())
 	}
 	return slices.ContainsFunc(effects.assigned, assignmentWrites) || slices.ContainsFunc(effects.calls, callWrites)
 }
