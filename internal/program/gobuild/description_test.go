@@ -27,6 +27,7 @@ const (
 	Short Term = (iota + 1) * Term(time.Microsecond)
 	_
 	long
+	numTerms
 	untyped = 5
 )
 
@@ -58,7 +59,7 @@ func (c *Cart) Add(n int) { c.Last = []money.Paid{{N: money.Twice(n)}} }
 	if err := errors.Join(p.AddConstants(t.Context(), hostArch, d), p.MarkSpareTypes(t.Context(), hostArch, d)); err != nil {
 		t.Fatal(err)
 	}
-	for i, want := range []string{"used[]", "spare[]", "spare[]", "[{Short 1000 label false} {long 3000 label false} {main.Longer 5000 derived false}]", `[{Red "red"  false}]`} {
+	for i, want := range []string{"used[]", "spare[]", "spare[]", "[{Short 1000 label false} {long 3000 label false} {numTerms 4000 derived false} {main.Longer 5000 derived false}]", `[{Red "red"  false}]`} {
 		typ := d.Types[i+1]
 		if got := fmt.Sprint(typ.Use, typ.Constants); got != want {
 			t.Errorf("%s: got %s, want %s", typ.Text, got, want)
