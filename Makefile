@@ -20,6 +20,8 @@ MAINTAINER ?=
 MODULE ?=
 # Path of golangci-lint. Without it, the go command builds the version in tools/golangci/go.mod.
 GOLANGCI_LINT ?= $(shell $(GO) tool -modfile=tools/golangci/go.mod -n golangci-lint)
+# Folder of Go's own test programs, for "make nightly". The toolchains that the go command downloads lack it.
+GO_TESTS ?= $(shell $(GO) env GOROOT)/test
 # Modules that "make lint" checks.
 LINTED ?= . tools/dist examples/sweep tools/peers
 
@@ -147,9 +149,9 @@ test-race:
 # The one wrong result of yaegi is recover2.go, which expects the exact text of a panic.
 test-engines:
 	$(GO) build -o bin/gotest ./internal/namespace/gotest
-	bin/gotest -engine vm -sample 10 -wrong 0 -out bin/gotest-vm.json
-	bin/gotest -engine yaegi -sample 10 -wrong 1 -out bin/gotest-yaegi.json
-	bin/gotest -engine programs -sample 10 -wrong 0 -out bin/gotest-programs.json
+	bin/gotest -root "$(GO_TESTS)" -engine vm -sample 10 -wrong 0 -out bin/gotest-vm.json
+	bin/gotest -root "$(GO_TESTS)" -engine yaegi -sample 10 -wrong 1 -out bin/gotest-yaegi.json
+	bin/gotest -root "$(GO_TESTS)" -engine programs -sample 10 -wrong 0 -out bin/gotest-programs.json
 	$(GOTEST) -tags slow -gcflags=./internal/engine/vm/...=-d=checkptr ./internal/engine/vm/...
 	export GOGC=1 GODEBUG=clobberfree=1 && $(GOTEST) -tags slow ./internal/engine/vm/...
 
