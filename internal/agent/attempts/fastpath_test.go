@@ -779,7 +779,7 @@ func TestEachFurtherFieldMakesAMessageIndirect(t *testing.T) {
 			x.Kind, x.Work.Call = "program", "Grid.Get"
 			setField(part(x).ProtoReflect(), f)
 			if want := slices.Contains(inDirectMessage, f.Name()); p.isDirectMessage(x) != want {
-				t.Errorf("with %s, isLetter returns %t", f.FullName(), !want)
+				t.Errorf("with %s, isDirectMessage returns %t", f.FullName(), !want)
 			}
 		}
 	}
