@@ -29,7 +29,7 @@ const (
 // addLongTasks adds long tasks to a third of the plans, and faults that last about as long as these
 // tasks have run.
 func (p *planner) addLongTasks() {
-	rnd := p.separateRand(26)
+	rnd := p.separateRand(27)
 	if rnd.IntN(3) > 0 {
 		return
 	}

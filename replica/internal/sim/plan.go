@@ -175,7 +175,8 @@ type planner struct {
 }
 
 // separateRand returns a random generator for one feature. The numbers that the feature draws then
-// do not change the rest of the plan. stream is an arbitrary constant.
+// do not change the rest of the plan. Each feature needs its own stream: two with the same one
+// would be chosen together.
 func (p *planner) separateRand(stream uint64) *rand.Rand {
 	return rand.New(rand.NewPCG(p.plan.Seed, stream))
 }

@@ -18,7 +18,7 @@ import (
 // addLateReturns lets all workers of a third of the plans be away for longer than a lease. They
 // return at almost the same moment, so that old attempts race with new assignments.
 func (p *planner) addLateReturns() {
-	rnd := p.separateRand(38)
+	rnd := p.separateRand(39)
 	if rnd.IntN(3) > 0 {
 		return
 	}
