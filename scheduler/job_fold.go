@@ -335,8 +335,8 @@ func (s *State) NextDisturbance(job *record.Job) record.Disturbance {
 // of the job. All of them keep their [record.KeptPlace] in the wait for a worker.
 
 // dividesFold reports whether an attempt that ends with the given status divides a fold task. parts
-// is the division that the worker proposes. The attempt must have failed, and the parts must keep
-// to the limits and have free IDs.
+// is the division that the leader has added to the report. The attempt must have failed, and the
+// parts must keep to the limits and have free IDs.
 func (s *State) dividesFold(task *record.Task, status record.Status, parts []record.Part) bool {
 	switch {
 	case task.FoldOf == "" || len(parts) < 2 || len(parts) > record.MaxParts || s.Level < since.JobRules:

@@ -113,8 +113,8 @@ func (s *State) beginSweep(job *record.Job, from uint64) {
 const maxSwept = 10_000
 
 // sweepJob cancels the next tasks that a cancelled or stopped job has given up, in the order of
-// their submission. It begins at Stop.SweepFrom, and leaves the tasks beyond its budget to a later
-// log entry.
+// their submission. It begins at Stop.SweepFrom, and leaves the queued tasks beyond its budget to a
+// later log entry.
 func (s *State) sweepJob(job *record.Job) {
 	if job.Stop.SweepFrom == noSweep {
 		return

@@ -479,7 +479,7 @@ func (s *State) unassign(task *record.Task) {
 }
 
 // leavePlaces removes a transaction from its namespace queues. The transaction must not be a
-// candidate. Other tasks have no places there.
+// candidate. A task that is no transaction has no Places, so it leaves no queue here.
 func (s *State) leavePlaces(task *record.Task) {
 	places := task.Places
 	task.Places, task.Stranded = nil, false
@@ -553,9 +553,10 @@ func (s *State) removeIfUnused(ns *record.Namespace) {
 	s.emit(record.Effect{Kind: record.NamespaceRemoved, Namespace: ns.Name})
 }
 
-// storeFinished keeps a task that has just become final. A void task, which belongs to a store or
-// to a lost store interval, gets no record. The messages of a loop would displace all other tasks,
-// so those that no user will ask for (IsSpentMessage) stay only if a task or an object needs them.
+// storeFinished keeps a task that has just become final. A void task gets no record: for example,
+// it has only opened a fast-path run, or belongs to a store or to a lost store interval. The
+// messages of a loop would displace all other tasks, so those that no user will ask for
+// (IsSpentMessage) stay only if a task or an object needs them.
 func (s *State) storeFinished(task *record.Task) {
 	// A message with a Binding is a timer, request or reply, whose object may still need it.
 	isSpent := task.IsSpentMessage() && !s.dependencies.HasDependents(task.ID) && task.Options.Binding == nil

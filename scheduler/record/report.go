@@ -372,7 +372,7 @@ func ReadDiscarded(r *wire.Reader) DiscardedFiles {
 type Verdict struct {
 	Checked Result    // OK, or the reason why the report is refused
 	Report  *Complete // the worker's report, or the permanent failure that replaces a refused one
-	Parts   []Part    // the tasks that the worker proposes in place of a batch that does not succeed
+	Parts   []Part    // the leader proposes these tasks in place of a batch that does not succeed
 
 	Rerun    bool      // the attempt has no effect and uses no retry, so the task runs again
 	RerunBy  string    // the namespace that is the reason, or "" if the task waits for a change

@@ -36,7 +36,6 @@ func (m *Members) startRestored(ctx context.Context) error {
 				return err
 			}
 		}
-		// Poll as often as the node checks whether it can raise the feature level.
 		if !background.Sleep(ctx, levelEvery) {
 			return fmt.Errorf("%w: no leader was elected: %w", errs.ErrJoin, ctx.Err())
 		}

@@ -23,8 +23,8 @@ func mustConceal(call *route.Call, reply *api.Reply) bool {
 	switch result := reply.Result.(type) {
 	case *api.Reply_Task:
 		v := result.Task
-		// A task without a time of submission only acknowledges a call, and contains nothing that
-		// the caller has not sent.
+		// A task without a time of submission only acknowledges a call. It tells the effect of that
+		// call, such as a state, and lacks the fields that Sees needs.
 		isAcknowledgement := v.Submitted == 0
 		return !isAcknowledgement && !token.Sees(record.Scope{By: v.By, Namespace: v.Namespace, Queue: v.Queue, Needs: v.Needs, Imports: v.Imports})
 	case *api.Reply_Job:
