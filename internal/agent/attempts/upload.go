@@ -55,8 +55,9 @@ func (a *Attempt) Upload() Upload { return Upload{Chunks: a.report.Chunks, Files
 
 func (r *Report) hasUpload() bool { return r.Chunks != nil || r.Files != nil }
 
-// uploadInherited extends the upload by the chunks that earlier versions of the values share. The
-// worker uploads these chunks only if the farm misses any.
+// uploadInherited extends the upload by the chunks that earlier versions of the values share. That
+// is needed for a repeated report, and for the store of a working copy, because the farm may lack
+// these chunks.
 func (r *Report) uploadInherited() {
 	r.Chunks = append(r.Chunks, r.inherited...)
 	r.inherited = nil

@@ -16,7 +16,7 @@ import (
 // This file turns the words of a command line into names: the paths and patterns that the command
 // may use. Only the program knows which arguments are files, so each plausible path counts.
 
-// maxPathBytes is the length of the longest word that can be a path.
+// maxPathBytes is the length of the longest word that farm takes for a path.
 const maxPathBytes = 1024
 
 // nameList is the names of one command line, in the order of their first use.

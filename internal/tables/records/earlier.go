@@ -89,7 +89,7 @@ func elemType(t types.Type) types.Type {
 }
 
 // withoutPointer returns the type to which a pointer points, and true. It returns nil for nil and
-// for the type any, which says nothing about the values. It returns other types unchanged.
+// for an interface, which says nothing about the values. It returns other types unchanged.
 func withoutPointer(t types.Type) (target types.Type, isPointer bool) {
 	if p, ok := t.(*types.Pointer); ok {
 		return p.Elem(), true

@@ -605,7 +605,6 @@ type GatherJSON struct {
 	Values     []json.RawMessage `json:"values" about:"the list"`
 }
 
-// nilIfEmpty returns m, or nil if m is empty.
 func nilIfEmpty(m map[string]string) map[string]string {
 	if len(m) == 0 {
 		return nil

@@ -36,7 +36,8 @@ func (l *lowerer) passesWrongly(results *types.Tuple, sig *types.Signature) bool
 }
 
 // separateArguments replaces f(g()) by func() R { a, b := g(); return f(a, b) }() where yaegi would
-// pass wrong values. It leaves the call as it is if f names a function of another package.
+// pass wrong values. If f names a function of another package, it does so only if the lowering
+// must see each argument (see needsEachArgument).
 func (l *lowerer) separateArguments(call *ast.CallExpr) {
 	sig, ok := l.underlying(call.Fun).(*types.Signature)
 	if !ok || len(call.Args) != 1 || !l.hasSeveralResults(call.Args[0]) || !l.info.Types[call.Fun].IsValue() {

@@ -306,7 +306,6 @@ func (sp *specializer) replaceGeneric(x ast.Expr, scope *sourceScope) ast.Node {
 		return nil
 	}
 	if t, ok := o.(*types.TypeName); ok {
-		// TrimPrefix removes the star again, which leaves the source of inst.Type.
 		pointerText := sp.typeSource(types.NewPointer(inst.Type), scope)
 		return sp.parseType(strings.TrimPrefix(pointerText, "*"), t.Pos())
 	}
