@@ -46,6 +46,8 @@ func TestRoundTripsWithPython(t *testing.T) {
 			said, _ := command(must(binary())(t), "map", "--call", "Same", "--in", file, "--out", file+".map.parquet", table+".go").CombinedOutput()
 			c.write(file+".map.txt", string(said))
 
+			// A column keeps the type of the last load, and unrelated tables share names of columns.
+			c.run("%reset")
 			load(file, "load", "")
 			load(file, "dates", "--dates "+string(must(os.ReadFile(filepath.Join(c.dir, table+".order")))(t)))
 		}
