@@ -119,9 +119,9 @@ def problems(seed, extension, way):
         has_fields = "json" not in extension or "2024" not in t  # a key with a digit first makes maps of the objects
         if way == "dates" and has_fields and c.values[-1] in ("13/04/2012", "04/13/2012") and not str(back.type).startswith("timestamp"):
             yield f"column {name!r} has the type {back.type} in spite of --dates"
-        stored = {"float64": "double", "Int64": "int64", "object": "string", "bool": "bool"}.get(c.dtype)
-        is_converted = c.dtype == "object" and is_named(name)
-        if way == "load" and extension == "parquet" and stored and str(back.type) != stored and not is_converted:
+        # A column of a Parquet file keeps its type, except that dates in text become times.
+        stored = "timestamp[us, tz=UTC]" if c.moments else {"float64": "double", "Int64": "int64", "object": "string", "bool": "bool"}[c.dtype]
+        if way == "load" and extension == "parquet" and str(back.type) != stored:
             yield f"column {name!r} has the type {back.type}, not {stored}"
 
 
