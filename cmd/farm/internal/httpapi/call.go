@@ -151,9 +151,8 @@ func (c *call) decode(v any) error {
 	decoder := json.NewDecoder(bytes.NewReader(c.body))
 	decoder.DisallowUnknownFields()
 	err := decoder.Decode(v)
-	if typeErr, ok := errors.AsType[*json.UnmarshalTypeError](err); ok && typeErr.Field != "" {
-		// "JSON." is the name of the embedded struct taskopts.JSON, which the client does not see.
-		return badRequest("the field %s cannot be a JSON %s", strings.TrimPrefix(typeErr.Field, "JSON."), typeErr.Value)
+	if typeErr, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+		return explainWrongType(typeErr)
 	}
 	switch {
 	case errors.Is(err, io.EOF):
@@ -164,6 +163,20 @@ func (c *call) decode(v any) error {
 		return badRequest("the body continues after its JSON object")
 	}
 	return checkFieldsOnce(c.body)
+}
+
+// pointerEscapes undoes the escapes of a JSON pointer, which encoding/json leaves in the path of a
+// field.
+var pointerEscapes = strings.NewReplacer("~1", "/", "~0", "~")
+
+// explainWrongType returns the refusal of a value in the body. It names no type of Go, because the
+// client does not see them.
+func explainWrongType(err *json.UnmarshalTypeError) error {
+	if err.Field == "" {
+		return badRequest("the body is a JSON %s, but must be a JSON object", err.Value)
+	}
+	// The path can contain a key of the client, and the value the digits of a number.
+	return badRequest("the field %.200s cannot be a JSON %.200s", pointerEscapes.Replace(err.Field), err.Value)
 }
 
 // renewWriteDeadline sets a new deadline for writing the answer, so the time for which the request

@@ -3,6 +3,8 @@ package httpapi
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
+	"errors"
 	"iter"
 	"net/http"
 	"slices"
@@ -22,14 +24,23 @@ const jsonSpace = " \t\r\n"
 // their size. It is nil if the request lacks it.
 type jsonList []byte
 
-// UnmarshalJSON implements json.Unmarshaler.
-func (l *jsonList) UnmarshalJSON(text []byte) error {
-	if text[0] != '[' {
-		*l = nil
-		return json.Unmarshal(text, new([]json.RawMessage)) // accepts only null
+// UnmarshalJSONFrom reads an array or null. Its error names the field, which encoding/json does not
+// add to the error of a method.
+func (l *jsonList) UnmarshalJSONFrom(decoder *jsontext.Decoder) error {
+	text, err := decoder.ReadValue()
+	if err != nil {
+		return err
 	}
-	*l = bytes.Clone(text)
-	return nil
+	if text.Kind() == jsontext.KindBeginArray {
+		*l = bytes.Clone(text)
+		return nil
+	}
+	*l = nil
+	err = json.Unmarshal(text, new([]json.RawMessage)) // accepts only null
+	if typeErr, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+		typeErr.Field = decoder.StackPointer().LastToken()
+	}
+	return err
 }
 
 func (l jsonList) len() (n int) {
