@@ -1,6 +1,8 @@
 package httpapi
 
 import (
+	"net/http"
+	"net/http/httptest"
 	"testing"
 	"time"
 
@@ -19,7 +21,8 @@ func testLinger(t *testing.T, u user) {
 
 	// A submission with an ID is answered at once, so that an election does not make it find its
 	// own task.
-	named := &call{ctx: t.Context(), farm: u.farm.Client, wait: time.Minute}
+	request := httptest.NewRequest(http.MethodPost, Prefix+"tasks", nil)
+	named := &call{ctx: t.Context(), farm: u.farm.Client, r: request, wait: time.Minute}
 	must(named.send(tasks.Task{ID: "never-lingers", Source: "1"}))(t)
 	if named.wait != time.Minute {
 		t.Error("a submission with an ID has used a part of the wait")
