@@ -76,9 +76,9 @@ func (t *tx) setOutputArgs(ctx context.Context, u *unit, result json.RawMessage)
 func (t *tx) setJSONArgs(ctx context.Context, u *unit, input json.RawMessage) error {
 	args := []json.RawMessage{input}
 	if len(u.In) > 1 {
-		var list []json.RawMessage
-		if err := json.Unmarshal(input, &list); err != nil {
-			return fmt.Errorf("%w: the input must be a JSON array with %d arguments: %w", ns.ErrBadValue, len(u.In), err)
+		list, err := plainjson.SplitArguments(input, len(u.In))
+		if err != nil {
+			return fmt.Errorf("%w: %w", ns.ErrBadValue, err)
 		}
 		args = list
 	}

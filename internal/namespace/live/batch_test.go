@@ -105,3 +105,20 @@ func TestAllocationsForEachInput(t *testing.T) {
 		}
 	}
 }
+
+func TestInputForSeveralParameters(t *testing.T) {
+	run := ns.Run{
+		Source:  "func F(a, b int) int { return a + b }",
+		Call:    "F",
+		Discard: true,
+		Inputs:  []json.RawMessage{[]byte("7")},
+	}
+	res, err := New(LoadOptions{}).Run(t.Context(), run)
+	if err != nil {
+		t.Fatal(err)
+	}
+	const want = "the input must be a JSON array with 2 arguments, but is a JSON number"
+	if got := res.Results[0].Error; !strings.HasSuffix(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -229,12 +229,9 @@ func (c *caller) setArgs(input []byte) error {
 	case 1:
 		return c.setArg(0, input)
 	}
-	var list []json.RawMessage
-	if err := json.Unmarshal(input, &list); err != nil {
-		return fmt.Errorf("the input must be a JSON array with %d arguments: %w", len(c.args), err)
-	}
-	if len(list) != len(c.args) {
-		return fmt.Errorf("the input has %d arguments, but the function has %d parameters", len(list), len(c.args))
+	list, err := plainjson.SplitArguments(input, len(c.args))
+	if err != nil {
+		return err
 	}
 	for i, j := range list {
 		if err := c.setArg(i, j); err != nil {

@@ -57,6 +57,23 @@ func TestCallsUseTheStreamingMethodsOfJSON(t *testing.T) {
 	}
 }
 
+func TestInputForSeveralParameters(t *testing.T) {
+	c, err := callerOf(reflect.ValueOf(func(a, b int) int { return a + b }), nil, &protocol.Request{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for input, want := range map[string]string{
+		`7`:       "the input must be a JSON array with 2 arguments, but is a JSON number",
+		`{"a":1}`: "the input must be a JSON array with 2 arguments, but is a JSON object",
+		`[1,`:     "the input must be a JSON array with 2 arguments: unexpected end of JSON input",
+		`[1,2,3]`: "the input has 3 arguments, but the function has 2 parameters",
+	} {
+		if r := c.call([]byte(input)); !strings.HasSuffix(r.Error, want) {
+			t.Errorf("%s: got %q, want %q", input, r.Error, want)
+		}
+	}
+}
+
 func TestTagWithASymbolHasOneKeyInResults(t *testing.T) {
 	type sale struct {
 		Amount int `json:"Amount (€)"`
