@@ -15,34 +15,8 @@ import (
 	"farm/scheduler/since"
 )
 
-// plainRecords implements Records with a map.
-type plainRecords map[string][]byte
-
-func (r plainRecords) Get(key string) []byte { return r[key] }
-
-func (r plainRecords) Put(key string, value []byte) {
-	if value == nil {
-		value = []byte{}
-	}
-	r[key] = value
-}
-
-func (r plainRecords) Delete(key string) { delete(r, key) }
-
-func (r plainRecords) Scan(prefix, from string, fn func(string, []byte) bool) {
-	var keys []string
-	for k := range r {
-		if k >= from && strings.HasPrefix(k, prefix) {
-			keys = append(keys, k)
-		}
-	}
-	slices.Sort(keys)
-	for _, k := range keys {
-		if !fn(k, r[k]) {
-			return
-		}
-	}
-}
+// plainRecords is the short name of the records that most tests use.
+type plainRecords = record.MapRecords
 
 func mustLoad(r record.Records) *State {
 	s, err := Load(r)

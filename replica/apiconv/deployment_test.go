@@ -56,7 +56,7 @@ func TestNamesAloneCallADeployedMethod(t *testing.T) {
 }
 
 func TestCallCannotChangeOrGuessAnArgument(t *testing.T) {
-	s, err := scheduler.Load(memoryRecords{})
+	s, err := scheduler.Load(record.MapRecords{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -19,33 +19,12 @@ import (
 	"farm/scheduler/record"
 )
 
-type memoryRecords map[string][]byte
-
-func (r memoryRecords) Get(key string) []byte        { return r[key] }
-func (r memoryRecords) Put(key string, value []byte) { r[key] = append([]byte{}, value...) }
-func (r memoryRecords) Delete(key string)            { delete(r, key) }
-
-func (r memoryRecords) Scan(prefix, from string, fn func(string, []byte) bool) {
-	var keys []string
-	for k := range r {
-		if k >= from && strings.HasPrefix(k, prefix) {
-			keys = append(keys, k)
-		}
-	}
-	slices.Sort(keys)
-	for _, k := range keys {
-		if !fn(k, r[k]) {
-			return
-		}
-	}
-}
-
 // jobWorld plays the client, the leader and the worker of job "j", whose inputs are 0 to inputs-1.
 type jobWorld struct {
 	*testing.T
 	*scheduler.State
 	rnd         *rand.Rand
-	records     memoryRecords
+	records     record.MapRecords
 	inputs      uint64
 	incarnation uint64 // of the worker
 	sent        uint64
@@ -69,7 +48,7 @@ func newJobWorld(t *testing.T, seed uint64) *jobWorld {
 
 // newJobWorldAt begins at any level, for tests of the records that an old release has written.
 func newJobWorldAt(t *testing.T, seed, level uint64) *jobWorld {
-	w := &jobWorld{T: t, incarnation: 1, rnd: rand.New(rand.NewPCG(seed, 0)), records: memoryRecords{}, bad: map[uint64]bool{}, fatal: map[uint64]bool{}, failed: map[uint64]bool{}}
+	w := &jobWorld{T: t, incarnation: 1, rnd: rand.New(rand.NewPCG(seed, 0)), records: record.MapRecords{}, bad: map[uint64]bool{}, fatal: map[uint64]bool{}, failed: map[uint64]bool{}}
 	w.runs = map[uint64]int{}
 	w.inputs, w.ordered = 1+w.rnd.Uint64N(40), w.rnd.IntN(3) > 0
 	for range w.rnd.IntN(3) {

@@ -15,7 +15,7 @@ import (
 // A farm of release 0.9 has deleted a removed batch, so the search needs two requests.
 func TestSearchCrossesALongGap(t *testing.T) {
 	const last, levelOfRelease = maxGapProbes + 10, 9
-	s, err := scheduler.Load(memoryRecords{})
+	s, err := scheduler.Load(record.MapRecords{})
 	if err != nil {
 		t.Fatal(err)
 	}

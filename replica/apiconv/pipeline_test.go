@@ -41,7 +41,7 @@ func (x *testStage) result(input uint64, products []string) string {
 type pipelineWorld struct {
 	*testing.T
 	state         *scheduler.State
-	records, twin memoryRecords
+	records, twin record.MapRecords
 	rnd           *rand.Rand
 	stages        []*testStage
 	run           int            // number of the times that the pipeline was submitted
@@ -49,7 +49,7 @@ type pipelineWorld struct {
 }
 
 func newPipelineWorld(t *testing.T, seed uint64) *pipelineWorld {
-	w := &pipelineWorld{T: t, records: memoryRecords{}, twin: memoryRecords{}, rnd: rand.New(rand.NewPCG(seed, 0)), ran: map[string]int{}}
+	w := &pipelineWorld{T: t, records: record.MapRecords{}, twin: record.MapRecords{}, rnd: rand.New(rand.NewPCG(seed, 0)), ran: map[string]int{}}
 	w.state = w.load(w.records)
 	w.want(record.OK, &record.FoundCluster{Cluster: "c"})
 	w.want(record.OK, &record.RaiseLevel{Level: record.NewestLevel})
@@ -61,7 +61,7 @@ func newPipelineWorld(t *testing.T, seed uint64) *pipelineWorld {
 	return w
 }
 
-func (w *pipelineWorld) load(records memoryRecords) *scheduler.State {
+func (w *pipelineWorld) load(records record.MapRecords) *scheduler.State {
 	s, err := scheduler.Load(records)
 	if err != nil {
 		w.Fatal(err)

@@ -27,7 +27,7 @@ func TestSpeculateJobIsRefused(t *testing.T) {
 		{inFolder, false, nil},
 		{nil, true, nil},
 	} {
-		s, err := scheduler.Load(memoryRecords{})
+		s, err := scheduler.Load(record.MapRecords{})
 		if err != nil {
 			t.Fatal(err)
 		}

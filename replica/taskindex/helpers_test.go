@@ -2,7 +2,6 @@ package taskindex
 
 import (
 	"maps"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -14,31 +13,10 @@ import (
 	"farm/scheduler/record"
 )
 
-type recordMap map[string][]byte
-
-func (m recordMap) Get(key string) []byte        { return m[key] }
-func (m recordMap) Put(key string, value []byte) { m[key] = value }
-func (m recordMap) Delete(key string)            { delete(m, key) }
-
-func (m recordMap) Scan(prefix, from string, fn func(string, []byte) bool) {
-	var keys []string
-	for k := range m {
-		if k >= from && strings.HasPrefix(k, prefix) {
-			keys = append(keys, k)
-		}
-	}
-	slices.Sort(keys)
-	for _, k := range keys {
-		if !fn(k, m[k]) {
-			return
-		}
-	}
-}
-
 // indexedState is a scheduler with its index.
 type indexedState struct {
 	testing.TB
-	records    recordMap
+	records    record.MapRecords
 	state      *scheduler.State
 	index      *Index
 	now        int64
@@ -46,7 +24,7 @@ type indexedState struct {
 }
 
 func newIndexedState(t testing.TB, level uint64) *indexedState {
-	f := &indexedState{TB: t, records: recordMap{}, now: time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC).UnixNano()}
+	f := &indexedState{TB: t, records: record.MapRecords{}, now: time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC).UnixNano()}
 	f.index = New(func(fn func(*scheduler.State)) {
 		if f.beforeStep != nil {
 			f.beforeStep()

@@ -16,7 +16,7 @@ func TestHorizon(t *testing.T) {
 			if i == 0 {
 				c.Delay = d
 			}
-			s, _ := scheduler.Load(records{})
+			s, _ := scheduler.Load(record.MapRecords{})
 			s.Advance(today)
 			s.Step(&record.RaiseLevel{Level: record.NewestLevel})
 			refusal, r := Command(c, func() int64 { return today }), s.Step(c)

@@ -2,7 +2,6 @@ package validate
 
 import (
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -13,19 +12,6 @@ import (
 	"farm/scheduler"
 	"farm/scheduler/record"
 )
-
-type records map[string][]byte
-
-func (r records) Get(key string) []byte        { return r[key] }
-func (r records) Put(key string, value []byte) { r[key] = value }
-func (r records) Delete(key string)            { delete(r, key) }
-func (r records) Scan(prefix, from string, fn func(string, []byte) bool) {
-	for _, k := range slices.Sorted(maps.Keys(r)) {
-		if strings.HasPrefix(k, prefix) && k >= from && !fn(k, r[k]) {
-			return
-		}
-	}
-}
 
 const today = int64(1_800_000_000 * time.Second)
 
@@ -116,7 +102,7 @@ func (g *generator) command() record.Command {
 func TestAgreesWithScheduler(t *testing.T) {
 	refused := 0
 	for seed := range seeds.Range(2_000, 20_000) {
-		s, err := scheduler.Load(records{})
+		s, err := scheduler.Load(record.MapRecords{})
 		if err != nil {
 			t.Fatal(err)
 		}

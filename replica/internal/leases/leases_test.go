@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -12,27 +11,6 @@ import (
 	"farm/scheduler"
 	"farm/scheduler/record"
 )
-
-// records is a simple record.Records in memory.
-type records map[string][]byte
-
-func (r records) Get(key string) []byte        { return r[key] }
-func (r records) Put(key string, value []byte) { r[key] = append([]byte{}, value...) }
-func (r records) Delete(key string)            { delete(r, key) }
-func (r records) Scan(prefix, from string, fn func(string, []byte) bool) {
-	var keys []string
-	for k := range r {
-		if k >= from && strings.HasPrefix(k, prefix) {
-			keys = append(keys, k)
-		}
-	}
-	slices.Sort(keys)
-	for _, k := range keys {
-		if !fn(k, r[k]) {
-			return
-		}
-	}
-}
 
 // link records the instructions for a worker.
 type link struct {
@@ -66,7 +44,7 @@ type leader struct {
 var times = Times{Lease: 3 * time.Second, Grace: time.Second, Beat: 500 * time.Millisecond}
 
 func newLeader(t *testing.T) *leader {
-	s, err := scheduler.Load(records{})
+	s, err := scheduler.Load(record.MapRecords{})
 	if err != nil {
 		t.Fatal(err)
 	}

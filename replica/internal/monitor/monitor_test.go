@@ -21,14 +21,6 @@ import (
 	"farm/scheduler/record"
 )
 
-// mapRecords is enough for a state that is never loaded again.
-type mapRecords map[string][]byte
-
-func (r mapRecords) Get(key string) []byte                        { return r[key] }
-func (r mapRecords) Put(key string, value []byte)                 { r[key] = value }
-func (r mapRecords) Delete(key string)                            { delete(r, key) }
-func (mapRecords) Scan(string, string, func(string, []byte) bool) {}
-
 // observedState is a scheduler with a clock that the test sets.
 type observedState struct {
 	testing.TB
@@ -39,7 +31,7 @@ type observedState struct {
 }
 
 func newObserved(t testing.TB) *observedState {
-	state, err := scheduler.Load(mapRecords{})
+	state, err := scheduler.Load(record.MapRecords{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,7 +12,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// writtenRecords are record.Records for a state that never scans a record.
+// writtenRecords are record.Records whose scans find nothing. The scans of record.MapRecords would
+// take minutes for the namespaces of these tests.
 type writtenRecords map[string][]byte
 
 func (r writtenRecords) Get(key string) []byte                        { return r[key] }

@@ -27,7 +27,7 @@ import (
 type checker struct {
 	world   *world
 	state   *scheduler.State
-	records mapRecords // records of state
+	records record.MapRecords // records of state
 
 	tasks             map[string]*expectedTask
 	namespaces        map[string]*expectedNamespace
@@ -158,7 +158,7 @@ type expectedJob struct {
 func newChecker(w *world) *checker {
 	c := &checker{
 		world:           w,
-		records:         mapRecords{},
+		records:         record.MapRecords{},
 		tasks:           map[string]*expectedTask{},
 		namespaces:      map[string]*expectedNamespace{},
 		jobs:            map[string]*expectedJob{},
@@ -189,35 +189,6 @@ const (
 	chunkPrefix        = "p/"
 	jobLinkPrefix      = "jl/" // links a job of a pipeline to an earlier one
 )
-
-// mapRecords is the simplest implementation of record.Records.
-type mapRecords map[string][]byte
-
-func (r mapRecords) Get(key string) []byte { return r[key] }
-
-func (r mapRecords) Put(key string, value []byte) {
-	if value == nil {
-		value = []byte{}
-	}
-	r[key] = value
-}
-
-func (r mapRecords) Delete(key string) { delete(r, key) }
-
-func (r mapRecords) Scan(prefix, from string, fn func(string, []byte) bool) {
-	var keys []string
-	for key := range r {
-		if key >= from && strings.HasPrefix(key, prefix) {
-			keys = append(keys, key)
-		}
-	}
-	slices.Sort(keys)
-	for _, key := range keys {
-		if !fn(key, r[key]) {
-			return
-		}
-	}
-}
 
 // namespace returns the model of a namespace, which is empty if the namespace does not exist.
 func (c *checker) namespace(name string) *expectedNamespace {

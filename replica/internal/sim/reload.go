@@ -20,7 +20,7 @@ const reloadEvery = 5 // entries
 // reloadedState is a copy of the checker's state, as a node has it after a restart.
 type reloadedState struct {
 	state   *scheduler.State
-	records mapRecords
+	records record.MapRecords
 }
 
 // reloaded loads a new state from a copy of the checker's records.

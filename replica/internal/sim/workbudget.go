@@ -14,13 +14,13 @@ import (
 
 // meteredRecords counts the bytes of written records, and of deleted keys and items.
 type meteredRecords struct {
-	mapRecords
+	record.MapRecords
 	bytes *int
 }
 
 func (r meteredRecords) Put(key string, value []byte) {
 	*r.bytes += len(key) + len(value)
-	r.mapRecords.Put(key, value)
+	r.MapRecords.Put(key, value)
 }
 
 func (r meteredRecords) Delete(key string) {
@@ -28,7 +28,7 @@ func (r meteredRecords) Delete(key string) {
 	if strings.HasPrefix(key, itemPrefix) {
 		*r.bytes += len(r.Get(key))
 	}
-	r.mapRecords.Delete(key)
+	r.MapRecords.Delete(key)
 }
 
 // workBudgetOf returns the bytes of one work budget, as the manual states them.

@@ -8,6 +8,7 @@ import (
 	"testing"
 )
 
+// mapRecords is like record.MapRecords, which these tests cannot use: record imports this package.
 type mapRecords map[string][]byte
 
 func (m mapRecords) Get(key string) []byte        { return m[key] }

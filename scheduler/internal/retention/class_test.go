@@ -3,7 +3,6 @@ package retention
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"reflect"
 	"slices"
@@ -18,7 +17,7 @@ import (
 func TestClassesLikeSortedList(t *testing.T) {
 	for seed := range seeds.Range(2, 10) {
 		rnd := rand.New(rand.NewPCG(seed, 0))
-		classes := new(newClassSet(mapRecords{}))
+		classes := new(newClassSet(record.MapRecords{}))
 		var all []classEntry
 		for i := range 1500 {
 			addsOfTen := []int{8, 3}[i/250%2]
@@ -60,7 +59,7 @@ func checkNewestFirst(t *testing.T, a *classSet, want []classEntry, limit int) {
 }
 
 func TestManyDestinationsAreBounded(t *testing.T) {
-	r := &Store{classes: newClassSet(mapRecords{}), Limits: DefaultLimits()}
+	r := &Store{classes: newClassSet(record.MapRecords{}), Limits: DefaultLimits()}
 	r.Limits.Lasting.Count = 200
 	fill := func(class string, n int) {
 		for i := range n {
@@ -96,21 +95,4 @@ func reloaded(t *testing.T, old *classSet) *classSet {
 		t.Fatal(err)
 	}
 	return &classes
-}
-
-// mapRecords implements record.Records with a map.
-type mapRecords map[string][]byte
-
-func (m mapRecords) Get(key string) []byte        { return m[key] }
-func (m mapRecords) Put(key string, value []byte) { m[key] = value }
-func (m mapRecords) Delete(key string)            { delete(m, key) }
-
-func (m mapRecords) Scan(prefix, from string, fn func(string, []byte) bool) {
-	keys := slices.DeleteFunc(slices.Collect(maps.Keys(m)), func(key string) bool { return !strings.HasPrefix(key, prefix) || key < from })
-	slices.Sort(keys)
-	for _, key := range keys {
-		if !fn(key, m[key]) {
-			return
-		}
-	}
 }

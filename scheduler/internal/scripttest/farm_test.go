@@ -19,33 +19,12 @@ import (
 	"farm/scheduler/record"
 )
 
-type records map[string][]byte
-
-func (r records) Get(key string) []byte        { return r[key] }
-func (r records) Put(key string, value []byte) { r[key] = append([]byte{}, value...) }
-func (r records) Delete(key string)            { delete(r, key) }
-
-func (r records) Scan(prefix, from string, fn func(string, []byte) bool) {
-	var keys []string
-	for key := range r {
-		if strings.HasPrefix(key, prefix) && key >= from {
-			keys = append(keys, key)
-		}
-	}
-	slices.Sort(keys)
-	for _, key := range keys {
-		if !fn(key, r[key]) {
-			return
-		}
-	}
-}
-
 const bank = "bank"
 
 // farm is a scheduler with one worker. It panics if it meets something that no history explains.
 type farm struct {
 	*scheduler.State
-	records records
+	records record.MapRecords
 	script  script
 	cells   map[string]cell // by their source
 	ids     int
@@ -61,7 +40,7 @@ type farm struct {
 }
 
 func newFarm() *farm {
-	f := &farm{records: records{}, cells: map[string]cell{}, patience: math.MaxInt, changers: map[string][]string{}, releases: map[string]int{}}
+	f := &farm{records: record.MapRecords{}, cells: map[string]cell{}, patience: math.MaxInt, changers: map[string][]string{}, releases: map[string]int{}}
 	f.load()
 	f.Advance(int64(time.Hour))
 	f.must(&record.RaiseLevel{Level: record.NewestLevel})
