@@ -173,9 +173,9 @@ func (h *Hub) SendStates(entry store.Applied) {
 			h.tasks[t.ID].sendState(t.State)
 		}
 	}
-	// Tasks that return to the queue because their worker is gone have no effects, so look at
-	// all watched tasks.
-	if !slices.ContainsFunc(entry.Commands, returnsTasks) {
+	// A task returns to its queue without an effect if its worker gives it back or is gone, so look
+	// at all watched tasks then. An accepted report and a revocation have effects.
+	if !slices.ContainsFunc(entry.Commands, returnsTasks) && !slices.ContainsFunc(entry.Effects, isDismissal) {
 		return
 	}
 	for id, watched := range h.tasks {
@@ -188,11 +188,15 @@ func (h *Hub) SendStates(entry store.Applied) {
 // returnsTasks reports whether a command can put running tasks back into their queues.
 func returnsTasks(c record.Command) bool {
 	switch record.WithoutToken(c).(type) {
-	case *record.WorkerLost, *record.WorkerUp, *record.OrderWorker, *record.Return:
+	case *record.WorkerLost, *record.WorkerSilent, *record.WorkerUp, *record.OrderWorker, *record.Return:
 		return true
 	}
 	return false
 }
+
+// isDismissal reports whether an effect removes a worker whose token has ended. Any entry can have
+// such an effect, because tokens expire.
+func isDismissal(e record.Effect) bool { return e.Kind == record.WorkerDismissed }
 
 // sendState sends a new state to the watchers. It omits final states, because the finished task
 // follows.

@@ -1,9 +1,12 @@
 package watch
 
 import (
+	"slices"
 	"testing"
 
 	"farm/internal/api"
+	"farm/replica/internal/store"
+	"farm/scheduler"
 	"farm/scheduler/record"
 )
 
@@ -71,4 +74,69 @@ func TestLateOutput(t *testing.T) {
 	kept("live, with progress", 1)
 	end("d")
 	kept("ended", 0)
+}
+
+// A task that returns to its queue has no effect if its worker needs no message about it.
+func TestWatcherSeesReturnToQueue(t *testing.T) {
+	const lifetime = 60 * record.Second // of the worker's token
+	all := []string{"*"}
+	grant := record.Grant{Name: "w", Key: record.Fingerprint{1}, Role: record.RoleWorker, Namespaces: all, Queues: all, Handlers: all}
+	token := record.TokenID(grant.Name, grant.Key)
+	lost := record.WorkerLost{Worker: "w", Incarnation: 1}
+	returned := &record.Return{Worker: "w", Incarnation: 1, Attempts: []record.AttemptRef{{Task: "t", Number: 1}}}
+	for name, c := range map[string]struct {
+		command record.Command
+		after   int64
+	}{
+		"returned":      {command: returned},
+		"lost":          {command: &lost},
+		"silent":        {command: &record.WorkerSilent{WorkerLost: lost}},
+		"restarted":     {command: record.WithToken(token, &record.WorkerUp{Worker: "w", Incarnation: 2, Slots: 1})},
+		"stopped":       {command: &record.OrderWorker{Worker: "w", Order: record.OrderStop}},
+		"token revoked": {command: &record.RemoveToken{ID: token}},
+		"token expired": {command: &record.Tick{}, after: lifetime},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s, err := scheduler.Load(record.MapRecords{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			h := NewHub(s.IsLive)
+			apply := func(after int64, commands ...record.Command) {
+				s.Advance(s.Clock + after)
+				for _, command := range commands {
+					if r := s.Step(command); r.Code != record.OK {
+						t.Fatalf("%T: %+v", command, r)
+					}
+				}
+				h.SendStates(store.Applied{State: s, Commands: commands, Effects: s.Effects()})
+			}
+			apply(record.Second,
+				&record.FoundCluster{Cluster: "c"},
+				&record.RaiseLevel{Level: record.NewestLevel},
+				&record.Secure{
+					Stage:     record.StageSecured,
+					Members:   []record.Member{{Node: "n1", Key: record.Fingerprint{2}}},
+					Authority: record.Authority{Certificate: []byte("certificate"), PrivateKey: []byte("key")},
+					Admin:     record.Fingerprint{3},
+				},
+				&record.CreateToken{Grant: grant, Lifetime: lifetime},
+				record.WithToken(token, &record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 1}),
+				&record.Submit{ID: "t", Kind: record.Run},
+				&record.SetQueue{Name: record.DefaultQueue, Paused: new(true)}, // so that the task stays queued
+			)
+			w, err := h.Watch("t", s.Task("t").State)
+			if err != nil {
+				t.Fatal(err)
+			}
+			apply(c.after, c.command)
+			var states []string
+			for len(w.Events) > 0 {
+				states = append(states, (<-w.Events).GetState())
+			}
+			if want := []string{"running", "queued"}; !slices.Equal(states, want) {
+				t.Errorf("the watcher sees %v, want %v; the task is %v", states, want, s.Task("t").State)
+			}
+		})
+	}
 }
