@@ -10,9 +10,10 @@ import (
 // namespace.
 //
 // storedRounds has, by ID, the last stored round of each loop with --store-every. remedy tells how
-// to get consistent values; without one, the warning advises waiting.
+// to get consistent values; without one, the warning advises waiting. The loop can also have
+// failed, which the callers do not know.
 func UnfinishedLoop(id string, storedRounds map[string]int, remedy string) string {
-	remedy = cmp.Or(remedy, fmt.Sprintf(`"farm task wait %s" waits for it`, id))
+	remedy = cmp.Or(remedy, fmt.Sprintf(`"farm task wait %s" waits for it, or shows its failure`, id))
 	if round, ok := storedRounds[id]; ok { // a store can come before the reader's next request
 		return fmt.Sprintf("warning: loop %s has not ended, and has last stored round %d, so the values are from that round or from later ones; %s",
 			id, round, remedy)
