@@ -91,10 +91,11 @@ func (f *faultTest) killChildProcess(id string) {
 }
 
 // TestFailuresChangeNothing checks that failing cells do not change the version and the items
-// of their namespace, and that other cells return the same results as without farm. The flag
-// -fail-runs sets the number of namespaces.
+// of their namespace, and that the results and variables of the other cells are those of compiled
+// Go. The flag -fail-runs sets the number of namespaces.
 func TestFailuresChangeNothing(t *testing.T) {
 	tier.Nightly(t)
+	const faultsPerNamespace = 10
 	c, cl := start(t)
 	f := &faultTest{t: t, ctx: limited(t, 10*time.Minute), cluster: c, client: cl}
 	cells, changes := testcells.Cells(5, 40), testcells.Changes(6, 40)
@@ -106,21 +107,25 @@ func TestFailuresChangeNothing(t *testing.T) {
 		alone := live.New(live.LoadOptions{})
 		defer alone.Close()
 		space := cl.Namespace(fmt.Sprint("fails-", n))
-		succeed := func(src string) {
-			want, err := alone.Run(f.ctx, ns.Run{Source: src, Engine: engine})
+		script := testcells.Declarations()
+		declarations := len(script)
+		for range faultsPerNamespace {
+			script = append(script, cells[r.IntN(len(cells))])
+		}
+		compiled := runCompiled(f.ctx, t, script)
+		for at, src := range script {
+			local, err := alone.Run(f.ctx, ns.Run{Source: src, Engine: engine})
 			if err != nil {
 				t.Fatalf("alone: %v\n%s", err, src)
 			}
+			want := compiled[at].wantedValue(local)
 			got, err := cl.Run(f.ctx, tasks.Task{Namespace: space.Name(), Source: src, Engine: engine})
-			if err != nil || string(got.Value) != string(want.JSON) {
-				t.Fatalf("%v, %v, want %s\n%s", got, err, want.JSON, src)
+			if err != nil || string(got.Value) != want {
+				t.Fatalf("%v, %v, want %s\n%s", got, err, want, src)
 			}
-		}
-		for _, src := range testcells.Declarations() {
-			succeed(src)
-		}
-		for range 10 {
-			succeed(cells[r.IntN(len(cells))])
+			if at < declarations {
+				continue
+			}
 			if len(left) == 0 {
 				left = slices.Clone(allFaults)
 			}
@@ -131,7 +136,7 @@ func TestFailuresChangeNothing(t *testing.T) {
 				x.kind = cmp.Or(x.vmKind, x.kind)
 			}
 			f.fail(space, x, changes[r.IntN(len(changes))]+x.end)
-			checkNamespace(f.ctx, t, space, alone.Items())
+			checkNamespace(f.ctx, t, space, alone.Items(), compiled[at])
 		}
 	}
 }

@@ -38,8 +38,8 @@ var (
 
 // TestMovedNamespace compares three namespaces that run the same cells: one outside farm, one
 // that never moves, and one that moves after every cell, because its process or node is
-// killed. All results, items and variables must be equal, and pointers that shared a value
-// must still share it.
+// killed. All items must be equal, the results and variables must be those of compiled Go, and
+// pointers that shared a value must still share it.
 func TestMovedNamespace(t *testing.T) {
 	tier.Nightly(t)
 	for _, engine := range ns.Engines() {
@@ -56,13 +56,14 @@ func movedNamespace(t *testing.T, engine string) {
 	local := live.New(live.LoadOptions{})
 	defer local.Close()
 	m := mover{t: t, cluster: c, ctx: ctx}
-	var results [][]byte
+	compiled := runCompiled(ctx, t, cells)
+	var results []string
 	for i, src := range cells {
 		r, err := local.Run(ctx, ns.Run{Source: src, Engine: engine})
 		if err != nil {
 			t.Fatalf("cell %d, in this process: %v\n%s", i, err, src)
 		}
-		results = append(results, r.JSON)
+		results = append(results, compiled[i].wantedValue(r))
 	}
 	run := func(name string, after func(i int, worker string)) {
 		for i, src := range cells {
@@ -70,7 +71,7 @@ func movedNamespace(t *testing.T, engine string) {
 			if err != nil {
 				t.Fatalf("cell %d, %s: %v\n%s", i, name, err, src)
 			}
-			if !bytes.Equal(info.Value, results[i]) {
+			if string(info.Value) != results[i] {
 				t.Errorf("cell %d, %s:\n%s\n%s, want %s", i, name, src, info.Value, results[i])
 			}
 			// A task can be sent to a dead node, but not to a dead child process.
@@ -89,7 +90,7 @@ func movedNamespace(t *testing.T, engine string) {
 
 	want := local.Items()
 	for _, name := range []string{"still", "moved"} {
-		checkNamespace(ctx, t, cl.Namespace(name), want)
+		checkNamespace(ctx, t, cl.Namespace(name), want, compiled[len(cells)-1])
 	}
 	for _, name := range []string{"still", "moved"} {
 		if info, err := cl.Run(ctx, tasks.Task{Namespace: name, Source: testcells.Check}); err != nil || string(info.Value) != `""` {
@@ -101,9 +102,8 @@ func movedNamespace(t *testing.T, engine string) {
 	}
 }
 
-// checkNamespace checks that a namespace has the items of want, and that its variables have
-// the same JSON.
-func checkNamespace(ctx context.Context, t *testing.T, n *tasks.Namespace, want ns.Items) {
+// checkNamespace checks that a namespace has the items of want, and the variables of compiled Go.
+func checkNamespace(ctx context.Context, t *testing.T, n *tasks.Namespace, want ns.Items, compiled compiledState) {
 	t.Helper()
 	got, err := n.Items(ctx)
 	if err != nil {
@@ -115,16 +115,7 @@ func checkNamespace(ctx context.Context, t *testing.T, n *tasks.Namespace, want 
 		t.Errorf("different or additional items %v, missing items %v", slices.Sorted(maps.Keys(d.Put)), d.Delete)
 	}
 	for _, name := range testcells.VariableNames() {
-		v, err := n.Variable(ctx, name)
-		j, typ, wantErr := ns.GetJSON(want, name)
-		switch {
-		case wantErr != nil: // a value that contains itself
-			if err == nil || !strings.Contains(err.Error(), wantErr.Error()) {
-				t.Errorf("%s.%s: %v, want %v", n.Name(), name, err, wantErr)
-			}
-		case err != nil || typ != v.Type || !bytes.Equal(j, v.JSON):
-			t.Errorf("%s.%s: %v, %+v, want %s of type %s", n.Name(), name, err, v, j, typ)
-		}
+		checkVariable(ctx, t, n, name, want, compiled.Variables[name])
 	}
 }
 
