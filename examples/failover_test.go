@@ -18,29 +18,83 @@ import (
 	"farm/tasks"
 )
 
-// workCounter describes a variable whose sum over some namespaces grows to total while an example runs.
-// Without a variable, it counts the rounds of the running loop.
+// pollInterval is the time between two reads of an example's progress.
+const pollInterval = 10 * time.Millisecond
+
+// progress follows the work of an example.
+type progress interface {
+	// isUnderWay reports whether enough work is done to kill the leader.
+	isUnderWay(ctx context.Context, t *testing.T, c *tasks.Client) bool
+	// wasInterrupted reports whether the leader, which is now dead, has left much work undone.
+	wasInterrupted(ctx context.Context, t *testing.T, c *tasks.Client) bool
+}
+
+// workCounter describes a variable whose sum over some namespaces grows to total while an example
+// runs. The work is under way after a fifth of that.
 type workCounter struct {
 	namespaces, variable string
 	total                int
 }
 
 // read returns the sum as a node knows it, or 0 while the variables do not exist.
-func (p workCounter) read(ctx context.Context, c *tasks.Client, view *tasks.View) (sum int) {
-	if p.variable == "" {
-		loops, _ := c.Loops(ctx)
-		for _, l := range loops {
-			if l.State == tasks.Running {
-				return l.Done
-			}
-		}
-		return 0
-	}
+func (p workCounter) read(ctx context.Context, t *testing.T, c *tasks.Client) (sum int) {
+	view, err := c.Select(ctx, p.namespaces)
+	noError(t, err)
 	values, _ := tasks.DeclareVar[int](p.variable).Pull(ctx, view.Stale())
 	for _, v := range values {
 		sum += v
 	}
 	return sum
+}
+
+func (p workCounter) isUnderWay(ctx context.Context, t *testing.T, c *tasks.Client) bool {
+	done := p.read(ctx, t, c)
+	return done >= p.total/5 && done != p.total
+}
+
+func (p workCounter) wasInterrupted(ctx context.Context, t *testing.T, c *tasks.Client) bool {
+	done := p.read(ctx, t, c)
+	t.Logf("%d of %d are done", done, p.total)
+	return done > 0 && done < p.total*9/10
+}
+
+// loopFromRound follows the running loop, whose work is under way from this round on. The variables
+// of a loop and its Done show only the last store, so a short loop seems to stay after round 1
+// until it ends.
+type loopFromRound int
+
+// runningLoop returns the loop that runs, or nil.
+func runningLoop(ctx context.Context, t *testing.T, c *tasks.Client) *tasks.Loop {
+	loops, err := c.Loops(ctx)
+	noError(t, err)
+	for _, l := range loops {
+		if l.State == tasks.Running {
+			return l
+		}
+	}
+	return nil
+}
+
+func (round loopFromRound) isUnderWay(ctx context.Context, t *testing.T, c *tasks.Client) bool {
+	l := runningLoop(ctx, t, c)
+	return l != nil && l.RunningRound >= int(round) && l.Losses == 0
+}
+
+// wasInterrupted requires that the loop has lost its unstored rounds. The next leader can answer
+// before it has noticed that.
+func (loopFromRound) wasInterrupted(ctx context.Context, t *testing.T, c *tasks.Client) bool {
+	for {
+		l := runningLoop(ctx, t, c)
+		if l == nil {
+			t.Log("the loop has ended, and has shown no loss")
+			return false
+		}
+		if l.Losses > 0 {
+			t.Logf("the loop continues after round %d of %d, because %s", l.Done, l.Rounds, l.LastLoss)
+			return l.Done > 0 && l.Done < l.Rounds*9/10
+		}
+		time.Sleep(pollInterval)
+	}
 }
 
 // fragileFarm runs examples in dir and kills its leader meanwhile.
@@ -59,22 +113,21 @@ func noError(t *testing.T, err error) {
 
 // run returns the output of a command that has lost the leader in the middle of its work. It repeats
 // the command if the work was over too soon.
-func (f *fragileFarm) run(t *testing.T, p workCounter, command ...string) string {
+func (f *fragileFarm) run(t *testing.T, p progress, command ...string) string {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
-	view, err := f.client.Select(ctx, p.namespaces)
-	noError(t, err)
 	for {
 		cmd := exec.CommandContext(ctx, command[0], command[1:]...)
 		cmd.Dir, cmd.WaitDelay = f.dir, time.Minute
 		cmd.Env = append(os.Environ(), "FARM="+f.binary, "FARM_ADDR="+strings.Join(f.Addrs(), ","))
 		var out []byte
+		var err error
 		ended := make(chan struct{})
 		go func() {
 			defer close(ended)
 			out, err = cmd.CombinedOutput()
 		}()
-		inTime := f.killLeaderDuring(ctx, t, p, view, ended)
+		inTime := f.killLeaderDuring(ctx, t, p, ended)
 		<-ended
 		if err != nil {
 			t.Fatalf("%v\n%s", err, out)
@@ -82,19 +135,20 @@ func (f *fragileFarm) run(t *testing.T, p workCounter, command ...string) string
 		if inTime {
 			return string(out)
 		}
+		t.Log("the leader has not died in the middle of the work, so the command runs again")
 	}
 }
 
-// killLeaderDuring kills and restarts the leader after a fifth of the work. It reports whether much work
-// was left when the leader was dead.
-func (f *fragileFarm) killLeaderDuring(ctx context.Context, t *testing.T, p workCounter, view *tasks.View, ended <-chan struct{}) bool {
+// killLeaderDuring kills and restarts the leader when the work is under way. It reports whether
+// much work was left when the leader was dead.
+func (f *fragileFarm) killLeaderDuring(ctx context.Context, t *testing.T, p progress, ended <-chan struct{}) bool {
 	for {
 		select {
 		case <-ended:
 			return false
-		case <-time.After(10 * time.Millisecond):
+		case <-time.After(pollInterval):
 		}
-		if done := p.read(ctx, f.client, view); done < p.total/5 || done == p.total {
+		if !p.isUnderWay(ctx, t, f.client) {
 			continue
 		}
 		status, err := f.client.Status(ctx)
@@ -103,10 +157,10 @@ func (f *fragileFarm) killLeaderDuring(ctx context.Context, t *testing.T, p work
 		}
 		leader := slices.IndexFunc(f.Nodes(), func(n localfarm.NodeAddresses) bool { return n.ID == status.Leader })
 		noError(t, f.Kill(leader))
-		done := p.read(ctx, f.client, view)
-		t.Logf("killed %s at %d of %d", status.Leader, done, p.total)
+		t.Logf("killed %s", status.Leader)
+		inTime := p.wasInterrupted(ctx, t, f.client)
 		noError(t, f.Restart(ctx, leader))
-		return done > 0 && done < p.total*9/10
+		return inTime
 	}
 }
 
@@ -127,7 +181,7 @@ func TestExamplesSurviveTheirLeader(t *testing.T) {
 	defer f.client.Close()
 
 	t.Run("bank", func(t *testing.T) {
-		out := f.run(t, workCounter{"account{0..999}", "Orders", 1600}, "./bank")
+		out := f.run(t, workCounter{namespaces: "account{0..999}", variable: "Orders", total: 1600}, "./bank")
 		if !strings.HasSuffix(out, "after 1600 orders the accounts hold 100000\n") || strings.Contains(out, "all 0 audits") {
 			t.Errorf("the bank prints\n%s", out)
 		}
@@ -142,27 +196,30 @@ func TestExamplesSurviveTheirLeader(t *testing.T) {
 		}
 	}
 	t.Run("heat", func(t *testing.T) {
-		f.run(t, workCounter{"strip{0..3}", "Steps", 400}, "sh", here+"/heat/run.sh")
+		f.run(t, workCounter{namespaces: "strip{0..3}", variable: "Steps", total: 400}, "sh", here+"/heat/run.sh")
 		checkPlate(t, "plate.json")
 	})
 	t.Run("stencil", func(t *testing.T) {
-		f.run(t, workCounter{"stencil{0..3}", "", 100}, "sh", here+"/stencil/run.sh")
+		// The running round is reported twice a second, and all 100 rounds can take less. So the
+		// leader dies when the first round is stored and the unstored ones have begun.
+		f.run(t, loopFromRound(2), "sh", here+"/stencil/run.sh")
 		checkPlate(t, "stencil.json")
 	})
 	t.Run("kmeans", func(t *testing.T) {
-		progress := workCounter{"kmeans{0..3}", "rounds", 400}
-		out := f.run(t, progress, "./kmeans", "-model", here+"/kmeans/model", "-points", "2000", "-rounds", "100")
-		if want := plainCentres(2000, 100); out != want {
+		// These rounds take long enough that the leader dies after a fifth of them.
+		const rounds = 1000
+		out := f.run(t, loopFromRound(rounds/5), "./kmeans", "-model", here+"/kmeans/model", "-points", "2000", "-rounds", fmt.Sprint(rounds))
+		if want := plainCentres(2000, rounds); out != want {
 			t.Errorf("the output is\n%sbut one process computes\n%s", out, want)
 		}
-		view, err := f.client.Select(t.Context(), progress.namespaces)
+		view, err := f.client.Select(t.Context(), "kmeans{0..3}")
 		noError(t, err)
-		if rounds, err := tasks.DeclareVar[int]("rounds").Pull(t.Context(), view); !slices.Equal(rounds, []int{100, 100, 100, 100}) {
-			t.Errorf("the shards have counted %v rounds: %v", rounds, err)
+		if counted, err := tasks.DeclareVar[int]("rounds").Pull(t.Context(), view); !slices.Equal(counted, slices.Repeat([]int{rounds}, 4)) {
+			t.Errorf("the shards have counted %v rounds: %v", counted, err)
 		}
 	})
 	t.Run("descent", func(t *testing.T) {
-		out := f.run(t, workCounter{"model", "Round", 60}, "sh", here+"/descent/run.sh")
+		out := f.run(t, workCounter{namespaces: "model", variable: "Round", total: 60}, "sh", here+"/descent/run.sh")
 		if want := "weights after 60 rounds: [3.00 2.00 -1.00]\n"; !strings.HasSuffix(out, want) {
 			t.Errorf("the output is %q, want %q", out, want)
 		}
