@@ -34,10 +34,11 @@ type progress interface {
 type workCounter struct {
 	namespaces, variable string
 	total                int
+	isRising             bool // the sum of an earlier run is gone
 }
 
 // read returns the sum as a node knows it, or 0 while the variables do not exist.
-func (p workCounter) read(ctx context.Context, t *testing.T, c *tasks.Client) (sum int) {
+func (p *workCounter) read(ctx context.Context, t *testing.T, c *tasks.Client) (sum int) {
 	view, err := c.Select(ctx, p.namespaces)
 	noError(t, err)
 	values, _ := tasks.DeclareVar[int](p.variable).Pull(ctx, view.Stale())
@@ -47,12 +48,20 @@ func (p workCounter) read(ctx context.Context, t *testing.T, c *tasks.Client) (s
 	return sum
 }
 
-func (p workCounter) isUnderWay(ctx context.Context, t *testing.T, c *tasks.Client) bool {
+// isUnderWay ignores the falling sum while a repeated example resets its namespaces one by one.
+func (p *workCounter) isUnderWay(ctx context.Context, t *testing.T, c *tasks.Client) bool {
 	done := p.read(ctx, t, c)
-	return done >= p.total/5 && done != p.total
+	switch {
+	case done < p.total/5:
+		p.isRising = true
+	case done == p.total:
+		p.isRising = false
+	}
+	return p.isRising && done >= p.total/5
 }
 
-func (p workCounter) wasInterrupted(ctx context.Context, t *testing.T, c *tasks.Client) bool {
+func (p *workCounter) wasInterrupted(ctx context.Context, t *testing.T, c *tasks.Client) bool {
+	p.isRising = false
 	done := p.read(ctx, t, c)
 	t.Logf("%d of %d are done", done, p.total)
 	return done > 0 && done < p.total*9/10
@@ -181,7 +190,7 @@ func TestExamplesSurviveTheirLeader(t *testing.T) {
 	defer f.client.Close()
 
 	t.Run("bank", func(t *testing.T) {
-		out := f.run(t, workCounter{namespaces: "account{0..999}", variable: "Orders", total: 1600}, "./bank")
+		out := f.run(t, &workCounter{namespaces: "account{0..999}", variable: "Orders", total: 1600}, "./bank")
 		if !strings.HasSuffix(out, "after 1600 orders the accounts hold 100000\n") || strings.Contains(out, "all 0 audits") {
 			t.Errorf("the bank prints\n%s", out)
 		}
@@ -196,7 +205,7 @@ func TestExamplesSurviveTheirLeader(t *testing.T) {
 		}
 	}
 	t.Run("heat", func(t *testing.T) {
-		f.run(t, workCounter{namespaces: "strip{0..3}", variable: "Steps", total: 400}, "sh", here+"/heat/run.sh")
+		f.run(t, &workCounter{namespaces: "strip{0..3}", variable: "Steps", total: 400}, "sh", here+"/heat/run.sh")
 		checkPlate(t, "plate.json")
 	})
 	t.Run("stencil", func(t *testing.T) {
@@ -219,7 +228,7 @@ func TestExamplesSurviveTheirLeader(t *testing.T) {
 		}
 	})
 	t.Run("descent", func(t *testing.T) {
-		out := f.run(t, workCounter{namespaces: "model", variable: "Round", total: 60}, "sh", here+"/descent/run.sh")
+		out := f.run(t, &workCounter{namespaces: "model", variable: "Round", total: 60}, "sh", here+"/descent/run.sh")
 		if want := "weights after 60 rounds: [3.00 2.00 -1.00]\n"; !strings.HasSuffix(out, want) {
 			t.Errorf("the output is %q, want %q", out, want)
 		}
