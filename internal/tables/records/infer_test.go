@@ -268,7 +268,7 @@ func TestInferredTypeCanBeRead(t *testing.T) {
 		rows := [][]string{{"id", "a", "b", "c"}}
 		starts := []int{rnd.IntN(len(cells)), rnd.IntN(len(cells)), rnd.IntN(len(cells))}
 		for range 1 + rnd.IntN(3) {
-			row := []string{"x"}
+			row := []string{"7"} // a first row of only words could be units, which is refused
 			for _, start := range starts {
 				row = append(row, cells[(start+rnd.IntN(4))%len(cells)])
 			}
