@@ -32,14 +32,42 @@ func TestToGoAsJSON(t *testing.T) {
 				continue
 			}
 			err1 := ToGo(units[0].Data, 0, got.Interface(), valuejson.MarshalOptions{})
-			a, _ := valuetest.StdJSON(want.Interface())
-			b, _ := valuetest.StdJSON(got.Interface())
-			isOriginal := b == j // JSON can lose a field on which omitzero depends
-			if err1 != nil || (!isOriginal && !reflect.DeepEqual(withoutNull(t, b), withoutNull(t, a))) {
+			shown := withoutOmitZero(want.Type())
+			a, _ := valuetest.StdJSON(want.Convert(shown).Interface())
+			b, _ := valuetest.StdJSON(got.Convert(shown).Interface())
+			if err1 != nil || !reflect.DeepEqual(withoutNull(t, b), withoutNull(t, a)) {
 				t.Fatalf("seed %d, %v into %v: %v\n got %s\nwant %s", seed, v.Type(), rt, err1, b, a)
 			}
 		}
 	}
+}
+
+// withoutOmitZero returns a type without the tag option omitzero in its unnamed structs. That
+// option depends on data that ToGo restores and JSON loses, such as a field with the tag "-", or an
+// empty map with the option omitempty.
+func withoutOmitZero(rt reflect.Type) reflect.Type {
+	if rt.Name() != "" {
+		return rt
+	}
+	switch rt.Kind() {
+	case reflect.Pointer:
+		return reflect.PointerTo(withoutOmitZero(rt.Elem()))
+	case reflect.Slice:
+		return reflect.SliceOf(withoutOmitZero(rt.Elem()))
+	case reflect.Array:
+		return reflect.ArrayOf(rt.Len(), withoutOmitZero(rt.Elem()))
+	case reflect.Map:
+		return reflect.MapOf(rt.Key(), withoutOmitZero(rt.Elem()))
+	case reflect.Struct:
+		var fields []reflect.StructField
+		for f := range rt.Fields() {
+			f.Type = withoutOmitZero(f.Type)
+			f.Tag = reflect.StructTag(strings.ReplaceAll(string(f.Tag), ",omitzero", ""))
+			fields = append(fields, f)
+		}
+		return reflect.StructOf(fields)
+	}
+	return rt
 }
 
 // withoutNull removes members that are null. ToGo restores a pointer to a nil slice, and JSON
