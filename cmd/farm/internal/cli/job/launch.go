@@ -93,9 +93,11 @@ func (a *actions) runJob(ctx context.Context, opts *jobOptions, src work.Source)
 		return err
 	}
 	if opts.slurm.Used {
-		if ctx, err = a.startAllocations(ctx, conn, opts, run.ID, inputs.Total); err != nil {
+		fleetCtx, err := a.startAllocations(ctx, conn, opts, run.ID, inputs.Total)
+		if err != nil {
 			return err
 		}
+		ctx = fleetCtx // only now, because leaveEarlierJobs needs a context after a failure too
 		defer a.fleet.Close()
 		stopWatching := a.watchSharedWorkers(ctx, conn, opts, sharedWorkersInterval)
 		defer stopWatching()
