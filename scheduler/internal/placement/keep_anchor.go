@@ -80,6 +80,8 @@ func (w *Worker) admitsLoopTask(task *Task, tenant loopTenant) bool {
 	switch {
 	case !w.leavesAnchors(task, tenant):
 		return false
+	case tenant.usedSlots < tenant.anchors():
+		return true // nobody else can use the anchor, and only the loop's store frees it
 	case tenant.usedSlots < tenant.Share && !tenant.Crowded:
 		return true // within its share, a loop always gets the slot
 	case w.isAwaitedByLarger:
