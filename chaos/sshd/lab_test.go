@@ -314,8 +314,9 @@ func (l lab) start(dir, line string, more ...string) command {
 		env, words = append(env, words[0]), words[1:]
 	}
 	c := command{exec.CommandContext(l.Context(), "/mnt/farm", append(words, more...)...), logs + "/out", logs + "/err"}
-	out, outErr := os.Create(c.out)
-	errs, errErr := os.Create(c.errs)
+	// The files belong to root, and farm writes a secret to such a file only if it is private.
+	out, outErr := os.OpenFile(c.out, os.O_WRONLY|os.O_CREATE, 0o600)
+	errs, errErr := os.OpenFile(c.errs, os.O_WRONLY|os.O_CREATE, 0o600)
 	l.must(errors.Join(outErr, errErr))
 	c.Dir, c.Stdout, c.Stderr = dir, out, errs
 	c.Env = env
