@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"farm/internal/work/source"
 	. "farm/scheduler"
 	. "farm/scheduler/record"
 )
@@ -44,6 +45,11 @@ var openLevel = levelChange{
 		needs:      "submit, subtasks, permanent failure, wait for days, few kept tasks, keep",
 		occurs:     losesFailedSubtask,
 	}, {
+		reason:     "the success of an input dismisses its failures in earlier jobs",
+		transcript: "repairedinputs",
+		needs:      "map, reuse, failure",
+		occurs:     repairsInput,
+	}, {
 		reason:     "a removal ends the timers of its namespace, and those of others refuse it",
 		transcript: "timers",
 		needs:      "remove a namespace, submit, delay",
@@ -71,6 +77,28 @@ func losesFailedSubtask(h *history, _ *event) bool {
 }
 
 func isFailedSubtask(t *Task) bool { return t.State == Failed && t.Parent != "" && t.Job == "" }
+
+// repairsInput reports whether an event is the success of an input that has failed in an earlier
+// job of the same token. A failure that nobody has heard counts only if all of the work is equal.
+func repairsInput(h *history, e *event) bool {
+	return slices.ContainsFunc(e.effects, func(x Effect) bool {
+		if x.Kind != TaskEnded || !x.Task.Reusable() {
+			return false
+		}
+		return slices.ContainsFunc(h.failed(), func(failed *Task) bool { return isRepairedBy(failed, x.Task) })
+	})
+}
+
+func isRepairedBy(failed, t *Task) bool {
+	if !failed.Parked() || failed.Options.FingerprintOrNil() == nil {
+		return false
+	}
+	isOfEarlierJob := failed.By == t.By && failed.Job != t.Job && failed.Finished <= t.Submitted
+	hasSameInput := sumOfInput(failed.InputSpan().First) == sumOfInput(t.InputSpan().First)
+	hasSameWork := failed.Options.Fingerprint.Sum == t.Options.Fingerprint.Sum
+	isHeard := failed.Hearing() != source.Unheard
+	return isOfEarlierJob && hasSameInput && (hasSameWork || isHeard)
+}
 
 // removesBesideTimers reports whether an event asks for a removal, or carries one out, in a
 // namespace that has timers or messages from itself.

@@ -151,8 +151,8 @@ func (h *history) batch(j *Job) *Submit {
 		} else if h.uses("transaction", 4) {
 			c.Options.Sharing = &Sharing{Imports: []Import{{Name: oneOf(h, "import", cellNamespaces...)}}}
 		}
-		if reuses { // every third input is the same
-			c.Options.Fingerprint = &WorkFingerprint{Sum: chunk.Hash{byte(j.Inputs % 3)}, Reuse: h.roll("reuses", 4) > 0, KeepsFiles: true, ForFold: j.Fold != ""}
+		if reuses {
+			c.Options.Fingerprint = &WorkFingerprint{Sum: sumOfInput(j.Inputs), Reuse: h.roll("reuses", 4) > 0, KeepsFiles: true, ForFold: j.Fold != ""}
 		}
 		h.with(c, taskOptions, timeOptions)
 	})
@@ -160,6 +160,10 @@ func (h *history) batch(j *Job) *Submit {
 	c.Options.Requires = c.Options.Requires.ForInputs(c.Inputs)
 	return c
 }
+
+// sumOfInput returns the hash that a client sends for an input of a map. Every third input is the
+// same.
+func sumOfInput(position uint64) chunk.Hash { return chunk.Hash{byte(position % 3)} }
 
 func (h *history) addToJob() bool {
 	if h.s.Job("p") == nil {

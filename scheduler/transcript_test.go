@@ -37,6 +37,7 @@ var update = flag.Bool("update", false, "write the transcripts as the state make
 //	       [job=J] [retries=N] [inputs=N] [prio=N] [delay=SECONDS] [body=BYTES] [restore=VERSION] [fork=NS] [needs=THING,THING] [queue=Q] [key=K] [unique=KEY,queued|running|SECONDS]
 //	       [reads=NS,NS] [writes=NS,NS] [after=ID,ID] [backoff=SECONDS] [within=SECONDS] [input=POSITION] [cpus=N] [gib=N] [gpu=N] [duration=SECONDS]
 //	       [work=KIND] [program=ARCH:PART,ARCH:PART] [shared=PART] [in=PART]   the kind and the attachments
+//	       [sum=TEXT]                       a fingerprint, which is equal for equal texts
 //	schedule NAME ...                   put a schedule, with the words of submit; unschedule NAME, run NAME
 //	read ID NS ...                      a client or handler reads namespaces; transactions read when they are assigned
 //	commit ID [writes=NS,NS] [drops=NS,NS]   submit the reads of ID with these writes and removals
@@ -414,6 +415,9 @@ func (p *player) submit(id string) record.Command {
 		o.AfterWhen = record.AllFinished
 	}
 	o.Requires, o.Work, o.Attached = f.requirements(), f.text("work", ""), f.attachments()
+	if text := f.text("sum", ""); text != "" {
+		o.Fingerprint = &record.WorkFingerprint{Sum: chunk.HashOf([]byte(text))}
+	}
 	o.Sharing = importing(f.list("reads"), f.list("writes"))
 	o.Backoff, o.BackoffMax, o.Within = f.number("backoff", 0)*record.Second, f.number("backoff", 0)*record.Second, f.number("within", 0)*record.Second
 	if first := f.number("input", -1); first >= 0 {
