@@ -40,6 +40,11 @@ var openLevel = levelChange{
 		needs:      "loop, step, set, fork",
 		occurs:     meetsRunningLoop,
 	}, {
+		reason:     "a loop keeps the files that its messages create within its group",
+		transcript: "messagefiles",
+		needs:      "loop, objects, message, files of a round",
+		occurs:     createsFilesInMessageOfLoop,
+	}, {
 		reason:     "a failed message, timer or subtask outside a job stays, and has a limit of its own",
 		transcript: "keptfailures",
 		needs:      "submit, subtasks, permanent failure, wait for days, few kept tasks, keep",
@@ -141,6 +146,22 @@ func meetsRunningLoop(h *history, e *event) bool {
 			}
 		}
 		return slices.ContainsFunc(h.live(), isOtherWork)
+	})
+}
+
+// createsFilesInMessageOfLoop reports whether an event is the success of a loop's message that has
+// created files in a member of the group. Only the newer farm then has their chunks.
+func createsFilesInMessageOfLoop(h *history, e *event) bool {
+	report, isReport := e.command.(*Complete)
+	if !isReport || report.Files == nil {
+		return false
+	}
+	return slices.ContainsFunc(e.effects, func(x Effect) bool {
+		if x.Kind != TaskEnded || x.Task.ID != report.Task || x.Task.State != Succeeded || x.Task.IsPart() {
+			return false
+		}
+		step := h.s.StepInfo(StepOf(x.Task), nil)
+		return step != nil && step.Rounds > 0 && slices.Contains(step.Group, x.Task.Namespace)
 	})
 }
 

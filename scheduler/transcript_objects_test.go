@@ -14,8 +14,9 @@ import (
 //	deploy PATTERN[=TYPE],... code=PART methods=METHOD,METHOD [widens=PATTERN] [slots=N] [force]
 //	undeploy PATTERN [force]
 //	call ID ns=N method=METHOD [delay=SECONDS] [detached]
-//	complete ID [remind] [timer=NAME] [untimer=NAME] [ask=NS] [removes]
+//	complete ID [remind] [timer=NAME] [untimer=NAME] [ask=NS] [tell=NS] [removes]
 //	       A timer has the ID ID/t, or ID/n with a name. A request has ID/q, and its reply ID/qr.
+//	       A plain message has ID/m.
 //	retry ID selected
 //	versions                            show the versions of all deployments
 //	explain ID ...                      show the version of calls, who has heard of their end, and remarks on timers
@@ -77,7 +78,7 @@ func (p *player) deploy(patterns []string) record.Command {
 	return &parts[0]
 }
 
-// addMessages adds the timers, the request and the removal of a method to its report.
+// addMessages adds the timers, the messages and the removal of a method to its report.
 func (p *player) addMessages(c *record.Complete) {
 	t := p.s.Task(c.Task)
 	c.Removes = p.f.has("removes")
@@ -92,6 +93,9 @@ func (p *player) addMessages(c *record.Complete) {
 	}
 	if receiver := p.f.text("ask", ""); receiver != "" {
 		ask(c, t.ID+"/q", t.Namespace, receiver)
+	}
+	if receiver := p.f.text("tell", ""); receiver != "" {
+		c.Submits = append(c.Submits, methodCall(t.ID+"/m", receiver, "A.Pay", ""))
 	}
 }
 

@@ -12,9 +12,11 @@ import (
 //	step ID group=NS,NS                     open a plain step; its parts have the word step=ID
 //	loop ID group=NS,NS rounds=N [resume]   begin or continue a loop
 //	       [every=SECONDS] [ordinary]       with --store-every; the second stores each round
+//	       [method=METHOD code=PART]        its parts call a method of this program
 //	halt ID [cut]                           stop it after its round, or give up that round
 //	rounds ID                               show its progress, see showRounds
 //	seats ID                                show the slots that it keeps
+//	bundles ID                              show the files in its history
 //	drafts NS ...                           show the working copies that the running tasks of namespaces continue
 //	complete @NS                            report the first task in the queue of a namespace
 //	complete ID [nodraft=CAUSE]             the worker lacks the working copy; by default it names the assigned one
@@ -25,6 +27,9 @@ func (p *player) loopCommand(id string) record.Command {
 			StoreEvery: f.number("every", 0) * record.Second, Task: &record.Submit{Kind: record.Run}}
 		if f.has("ordinary") {
 			c.StoreEvery = loops.ShortestRound
+		}
+		if method := f.text("method", ""); method != "" {
+			c.Task = methodCall("", "", method, f.text("code", ""))
 		}
 		return c
 	case "step":
@@ -59,6 +64,17 @@ func (p *player) showAllocations() (out []string) {
 	}
 	if out == nil {
 		return []string{"none"}
+	}
+	return out
+}
+
+func (p *player) showBundles() (out []string) {
+	history := p.s.LoopHistory(p.f.words[1], nil, record.LoopHistoryQuery{Files: true})
+	if history == nil || len(history.Bundles) == 0 {
+		return []string{"none"}
+	}
+	for _, b := range history.Bundles {
+		out = append(out, fmt.Sprintf("round %d in %s: %s", b.Round, b.Namespace, p.s.Part(b.Files.Chunks[0])))
 	}
 	return out
 }

@@ -246,6 +246,8 @@ func (p *player) do() (out []string) {
 		return p.showRounds()
 	case "seats":
 		return p.showAllocations()
+	case "bundles":
+		return p.showBundles()
 	case "drafts":
 		return p.showWorkingCopies()
 	case "explain":
