@@ -92,6 +92,7 @@ type expectedTask struct {
 
 	isFromOutside     bool // a task outside the group of its step has sent it
 	hasUndoneReceiver bool // it is addressed to a member of a step that was undone
+	missedPartIn      int  // the opening of its step in which it has failed for lack of a part, or 0
 	needs             []string
 	requires          record.Requirements
 	unique            *record.UniqueKey
@@ -751,6 +752,10 @@ func (c *checker) followEffects(cmd record.Command, result record.Result, effect
 				c.world.fail("fence", "farm confirmed a refused report of task %s", effect.Task.ID)
 			}
 		case record.TaskEnded:
+			// One command can revive a message and fail it again, if its part is still missing.
+			if task := c.tasks[effect.Task.ID]; task != nil && task.mayBeRevived() {
+				c.taskRetried(task.id)
+			}
 			c.taskEnded(effect.Task)
 			// A resumption of its step that is still in progress can retry the task at once.
 			if task := c.tasks[effect.Task.ID]; task.step != nil && task.endedBadly() {

@@ -137,7 +137,8 @@
 //	release         while memory is free, the tasks that wait for it run again
 //	portion         the bytes that an entry writes and deletes stay within its work budgets
 //	halo            no message of a step runs in a member before its part, unless that has failed or its client has
-//	                given up; farm warns of exactly these members
+//	                given up; farm warns of exactly these members. In a farm with receipts,
+//	                the message fails instead
 //	adopt           a step takes no task of another step, even if their IDs extend one another
 //	round           a round begins when all tasks of the last one have succeeded, unless the loop is stopped or
 //	                complete, or all members have voted; clients see the true progress

@@ -257,6 +257,7 @@ func (c *checker) reviveTask(task *expectedTask) {
 	task.finalState, task.result = 0, ""
 	task.failures, task.queuePosition = 0, 0
 	task.started = false
+	task.missedPartIn = 0
 	task.retries++
 	c.lastSubmitOrder++
 	task.submitOrder = c.lastSubmitOrder

@@ -21,6 +21,10 @@ type expectedSteps struct {
 	undoes           map[string]*expectedStep // by the ID of a task that undoes the step in one member
 	storedEffects    map[string]bool          // numbers of the effects whose calls have committed
 	removedLoopTasks []string                 // IDs of the tasks of loops that farm has forgotten
+
+	// keepsReceipts means that the messages of a step with an ID never run without the part of their
+	// receiver. Each step of a plan has an ID.
+	keepsReceipts bool
 }
 
 func newExpectedSteps() expectedSteps {
@@ -89,6 +93,8 @@ func (c *checker) followStepCommand(cmd record.Command, result record.Result) {
 		if step := c.steps[cmd.ID]; step != nil {
 			c.followStepChange(step, cmd.Change, result)
 		}
+	case *record.AdoptWork:
+		c.keepsReceipts = c.keepsReceipts || result.Code == record.OK
 	case *record.AdvanceFastPath:
 		c.followFastPath(cmd, result)
 	case *record.Submit:
@@ -216,11 +222,17 @@ func (c *checker) followResumption(task *expectedTask) {
 	if actual := c.state.Task(task.id); actual == nil || actual.State.Final() {
 		return
 	}
-	if !task.step.resumed {
+	if !task.step.resumed && !task.mayBeRevived() {
 		c.world.fail("retry", "task %s runs again, although nobody has resumed step %s", task.id, task.step.id)
 	}
 	c.world.stats.repaired++
 	c.taskRetried(task.id)
+}
+
+// mayBeRevived reports whether a message has missed the part of its receiver, and the command of
+// its step has been repeated since. Such a message needs no resumption.
+func (t *expectedTask) mayBeRevived() bool {
+	return t.step != nil && t.missedPartIn > 0 && t.missedPartIn < t.step.openings
 }
 
 // senderOf returns the ID of the task that has sent a message, whose own ID is SENDER/N.
@@ -277,13 +289,35 @@ func (c *checker) forgetLostMessages(ended *expectedTask) {
 	}
 }
 
-// checkPartIsFirst checks a task of a plain step that has succeeded in a member. A message may run
-// before the member's part only if that part is excused or overdue, and farm must then warn of it.
-func (c *checker) checkPartIsFirst(task *expectedTask, position int) {
+// awaitsPart reports whether the messages to a member of a plain step must still wait for its part,
+// because that is neither excused nor overdue.
+func (c *checker) awaitsPart(step *expectedStep, position int) bool {
 	const clientGracePeriod = int64(time.Minute)
+	return !step.excused[position] && c.clock < step.opened+clientGracePeriod
+}
+
+// missesPart reports whether a task is a message of a plain step that may fail, because the part of
+// its receiver has failed, was cancelled or has not come.
+func (c *checker) missesPart(task *expectedTask) bool {
+	step := task.step
+	if !c.keepsReceipts || step == nil || step.loop != nil || task.work.op == opPart {
+		return false
+	}
+	position := slices.Index(step.group, task.namespace)
+	if position < 0 || c.awaitsPart(step, position) {
+		return false
+	}
+	part := step.parts[position]
+	return part == nil || part.endedBadly()
+}
+
+// checkPartIsFirst checks a task of a plain step that has succeeded in a member. A message may run
+// before the member's part only in a farm without receipts, and only if that part is excused or
+// overdue. farm must then warn of it.
+func (c *checker) checkPartIsFirst(task *expectedTask, position int) {
 	step := task.step
 	if part := step.parts[position]; part == nil || part.finalState != record.Succeeded {
-		if !step.excused[position] && c.clock < step.opened+clientGracePeriod {
+		if c.keepsReceipts || c.awaitsPart(step, position) {
 			c.world.fail("halo", "message %s runs in %s before the part of step %s", task.id, task.namespace, step.id)
 		}
 		step.overtaken[position] = true

@@ -131,6 +131,8 @@ func (c *checker) addFailure(task *expectedTask) {
 func (c *checker) endedByScheduler(task *expectedTask, actual *record.Task) bool {
 	kind, _ := actual.Verdict()
 	switch {
+	case kind == "dependency" && c.missesPart(task):
+		task.missedPartIn = task.step.openings
 	case kind == "expired" && (task.deadline == 0 || c.clock < task.deadline):
 		c.world.fail("deadline", "task %s expired, but its deadline is %d and the log time is %d", task.id, task.deadline, c.clock)
 	case kind == "dependency" && !task.cannotStart() && !task.hasUndoneReceiver:
