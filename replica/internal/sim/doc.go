@@ -134,6 +134,7 @@
 //	unseen          the status shows each unheard failure, and a failed named timer or reply for as long as its object
 //	                wants it; a removal or a restore names the open requests
 //	owner           a full farm refuses a large backlog, and stops no queue, handler or deployment without one
+//	                (but it may refuse a new namespace once the namespaces take half of the limit)
 //	release         while memory is free, the tasks that wait for it run again
 //	portion         the bytes that an entry writes and deletes stay within its work budgets
 //	halo            no message of a step runs in a member before its part, unless that has failed or its client has

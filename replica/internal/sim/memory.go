@@ -3,6 +3,7 @@ package sim
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -190,13 +191,39 @@ func (c *checker) hasBacklog(submit *record.Submit) bool {
 	return slices.ContainsFunc(live, isAwake) || uint64(len(live))*largestTask >= c.state.Memory().Max/2
 }
 
+// addsToLargePool reports whether a submission creates a namespace while the namespaces take half
+// of the limit. A namespace counts from its first task on, even without content.
+func (c *checker) addsToLargePool(submit *record.Submit) bool {
+	if submit.Namespace == "" || c.exists(submit.Namespace) {
+		return false
+	}
+	names := map[string]bool{}
+	for name := range c.namespaces {
+		if c.exists(name) {
+			names[name] = true
+		}
+	}
+	for _, task := range c.tasks {
+		if task.isLive() && task.namespace != "" {
+			names[task.namespace] = true
+		}
+	}
+	nameBytes := record.TextMemory(slices.Collect(maps.Keys(names))...)
+	return uint64(len(names)*record.NamespaceMemory+nameBytes) >= c.state.Memory().Max/2
+}
+
+// mayBeStopped reports whether a full farm may stop a submission below overfullPercent.
+func (c *checker) mayBeStopped(submit *record.Submit) bool {
+	return c.hasBacklog(submit) || c.addsToLargePool(submit)
+}
+
 // checkAdmission checks that a full farm refuses the mails, and nothing of an owner without a
-// backlog.
+// backlog, except for a new namespace among too many.
 func (c *checker) checkAdmission(submit *record.Submit, result record.Result, percent uint64) {
 	const severalShares = 8 // so many mails are certainly a large backlog
 	isMail := submit.Options != nil && submit.Options.Queue == mailQueue
 	switch {
-	case result.Full && percent < fullPercent, result.Full && percent < overfullPercent && !c.hasBacklog(submit):
+	case result.Full && percent < fullPercent, result.Full && percent < overfullPercent && !c.mayBeStopped(submit):
 		c.world.fail("owner", "task %s has no backlog, but is refused at %d%% of the memory: %s", submit.ID, percent, result.Detail)
 	case result.Full:
 		c.world.stats.refusedForMemory++
@@ -222,7 +249,7 @@ func (c *checker) followDiscarded(report *record.Complete, before priorState) bo
 		return false
 	}
 	if waits {
-		if before.memoryPercent < overfullPercent && !slices.ContainsFunc(report.Submits, c.hasBacklog) {
+		if before.memoryPercent < overfullPercent && !slices.ContainsFunc(report.Submits, c.mayBeStopped) {
 			c.world.fail("owner", "task %s waits for memory, although it adds to no backlog", task.id)
 		}
 		task.discardedAttempt = actual.Attempt
