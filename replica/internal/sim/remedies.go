@@ -67,6 +67,7 @@ func remedies() []remedy {
 		{`first stop the loop with "farm task cancel`, (*operator).stopLoop},
 		{"wait for it, or cancel it", (*operator).cancelInStep},
 		{"it has unfinished tasks: wait for them", (*operator).wait},
+		{"only a receipt is left of the step", (*operator).forgoUndo},
 		{`"farm ns remove --cancel`, (*operator).cancelNamed},
 
 		{`unless "farm task cancel" ends it`, (*operator).cancelNamed},

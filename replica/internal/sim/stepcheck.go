@@ -43,6 +43,7 @@ type expectedStep struct {
 	resumed, undone, removed bool
 	tookBack                 bool // an undo has taken back more than failed parts
 	undoneWithLoop           bool // it has repaired a failed loop, whose undo has taken it back too
+	isRebuilt                bool // it continues a removed step, of which only receipts were left
 	openings                 int  // number of accepted OpenStep commands
 
 	// These lists of a plain step have an element for each member.
@@ -109,8 +110,8 @@ func (c *checker) followOpenStep(cmd *record.OpenStep) {
 	step := c.steps[cmd.ID]
 	isUnknown := step == nil || step.removed
 	if isUnknown || (step.hasLeftNothing() && !cmd.Resume) {
-		n := len(cmd.Group)
-		step = &expectedStep{id: cmd.ID, group: cmd.Group, opened: c.clock,
+		n, isRebuilt := len(cmd.Group), step != nil && c.hasLeftReceipts(step)
+		step = &expectedStep{id: cmd.ID, group: cmd.Group, opened: c.clock, isRebuilt: isRebuilt,
 			parts: make([]*expectedTask, n), excused: make([]bool, n), overtaken: make([]bool, n)}
 		if cmd.Rounds > 0 {
 			step.loop = &expectedLoop{unbroken: map[int][][]string{}}
@@ -130,6 +131,12 @@ func (c *checker) followOpenStep(cmd *record.OpenStep) {
 	if step.loop != nil {
 		step.loop.rounds, step.loop.stopped = int(cmd.Rounds), false
 	}
+}
+
+// hasLeftReceipts reports whether a member still has a change of a step, and a receipt for it.
+func (c *checker) hasLeftReceipts(step *expectedStep) bool {
+	isChanged := func(name string) bool { return c.layersSince(step, name) != nil }
+	return c.keepsReceipts && (step.isRebuilt || slices.ContainsFunc(step.group, isChanged))
 }
 
 func (c *checker) followStepChange(step *expectedStep, change record.StepChange, result record.Result) {

@@ -275,5 +275,8 @@ func (o *operator) cancelInStep(a advice) {
 	}
 }
 
+// forgoUndo keeps the changes of a step that farm can never undo. No task waits for that undo.
+func (*operator) forgoUndo(advice) {}
+
 // wait follows the advice to wait for the work of others.
 func (*operator) wait(advice) {}

@@ -98,7 +98,7 @@ func (c *checker) followUndo(step *expectedStep, result record.Result) {
 		}
 	}
 	if result.Code != record.OK {
-		if isPossible && !step.removed && !c.isBusy(step) {
+		if isPossible && !step.removed && !step.isRebuilt && !c.isBusy(step) {
 			c.world.fail("undo", "step %s cannot be undone: %s", step.id, result.Detail)
 		}
 		return
