@@ -320,7 +320,9 @@ func (r *Replay) succeededPart(position int) *record.Task {
 		return nil
 	}
 	part := r.tasks.Find(r.step.PartID(noRound, position))
-	if part == nil || part.State != record.Succeeded || part.Link() == nil {
+	// A part of another step can have taken the ID, if the IDs of the two steps extend one another.
+	isOwn := part != nil && part.Link() != nil && !part.IsOfOtherStep(r.step.ID)
+	if !isOwn || part.State != record.Succeeded {
 		return nil
 	}
 	return part
