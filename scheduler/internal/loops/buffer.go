@@ -212,7 +212,8 @@ func (s *Store) MissesPart(step *Step, task *record.Task, tasks active.Tasks) bo
 		return false
 	}
 	part := tasks.Find(step.PartID(noRound, position))
-	return part == nil || part.State == record.Failed || part.State == record.Cancelled
+	hasCome := part != nil && !part.IsOfOtherStep(step.ID) // another step can have taken the ID
+	return !hasCome || part.State == record.Failed || part.State == record.Cancelled
 }
 
 // LeaveGate takes a buffered message from its gate. The message of a loop stays in loopRoutes until
