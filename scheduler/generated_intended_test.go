@@ -37,7 +37,7 @@ var openLevel = levelChange{
 	}, {
 		reason:     "other work sees and changes the group of a running loop only between two rounds",
 		transcript: "steering",
-		needs:      "loop, step, set, fork",
+		needs:      "loop, step, set, fork, " + loopInBusyGroup,
 		occurs:     meetsRunningLoop,
 	}, {
 		reason:     "a loop keeps the files that its messages create within its group",
@@ -60,7 +60,7 @@ var openLevel = levelChange{
 		needs:      "remove a namespace, submit, delay",
 		occurs:     removesBesideTimers,
 	}},
-	avoided: []string{defaultStoreEvery, "store now and then", "model loop", "run rounds", "step in a loop", "few kept tasks", "keep"},
+	avoided: []string{defaultStoreEvery, "store now and then", "model loop", "run rounds", "step in a loop", loopInBusyGroup, "few kept tasks", "keep"},
 }
 
 // losesFailedSubtask reports whether a failed subtask outside a job has expired, or counts for a
@@ -128,8 +128,6 @@ func removesBesideTimers(h *history, e *event) bool {
 // the copies for its readers.
 func meetsRunningLoop(h *history, e *event) bool {
 	return slices.ContainsFunc(h.s.Loops(nil), func(x *StepInfo) bool {
-		isMember := func(name string) bool { return slices.Contains(x.Group, name) }
-		isOtherWork := func(t *Task) bool { return StepOf(t) != x.ID && slices.ContainsFunc(t.Namespaces(), isMember) }
 		if x.State != Running {
 			return false
 		}
@@ -141,12 +139,23 @@ func meetsRunningLoop(h *history, e *event) bool {
 		if c, submits := e.command.(*Submit); submits {
 			isOriginal := func(name string) bool { return c.Kind == Fork && bytes.Equal(c.Body, ForkBody(name)) }
 			t := h.s.Task(c.ID)
-			if isMember(c.Namespace) || slices.ContainsFunc(x.Group, isOriginal) || (t != nil && isOtherWork(t)) {
+			usesMember := t != nil && isOtherWork(t, x.ID, x.Group)
+			if slices.Contains(x.Group, c.Namespace) || slices.ContainsFunc(x.Group, isOriginal) || usesMember {
 				return true
 			}
 		}
-		return slices.ContainsFunc(h.live(), isOtherWork)
+		return h.hasOtherWork(x.ID, x.Group)
 	})
+}
+
+// hasOtherWork reports whether a live task outside a loop uses a member of a group.
+func (h *history) hasOtherWork(loop string, group []string) bool {
+	return slices.ContainsFunc(h.live(), func(t *Task) bool { return isOtherWork(t, loop, group) })
+}
+
+func isOtherWork(t *Task, loop string, group []string) bool {
+	isMember := func(name string) bool { return slices.Contains(group, name) }
+	return StepOf(t) != loop && slices.ContainsFunc(t.Namespaces(), isMember)
 }
 
 // createsFilesInMessageOfLoop reports whether an event is the success of a loop's message that has
