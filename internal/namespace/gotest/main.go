@@ -181,7 +181,9 @@ func findPrograms(root string) ([]string, error) {
 		if err != nil {
 			return err
 		}
-		if !isMarkedRun(src) {
+		// A program that starts processes tests the installed go command, and not an engine.
+		startsProcesses := bytes.Contains(src, []byte(`"os/exec"`))
+		if !isMarkedRun(src) || startsProcesses {
 			return nil
 		}
 		rel, err := filepath.Rel(root, path)
