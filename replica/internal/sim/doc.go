@@ -153,7 +153,8 @@
 //	                is stored, and otherwise never
 //	failure         a loop whose call has failed in round N shows round N-1, and repeats round N only for a retry
 //	growth          a loop keeps one succeeded task for each member, and no record of the others
-//	undo            an undo succeeds exactly if it loses no other work, and no task of its step can run afterwards
+//	undo            an undo succeeds exactly if it loses no other work, and no task of its step can run afterwards;
+//	                with receipts, the step can run again if no effect remains, or else be resumed
 //	stage           each result in a pipeline is that of a plain loop, also a reused one; no input runs before its earlier jobs
 //	                permit it, or is skipped without a cause; a job keeps the products that a later one can still need; and when
 //	                the causes are gone, one retry of a stage finishes its pipeline

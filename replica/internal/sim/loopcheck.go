@@ -34,6 +34,13 @@ func (l *expectedLoop) isComplete() bool {
 	return len(l.left) == 0 && (l.agreed || l.round == l.rounds)
 }
 
+// dropRound takes the loop back to the end of its last complete round.
+func (l *expectedLoop) dropRound() {
+	l.round--
+	l.seen = l.round
+	l.left, l.agreed = nil, false
+}
+
 // hasUnfinishedLoop reports whether a namespace belongs to an unfinished loop. A new task there may
 // have to wait for the end of a round. Younger tasks can then pass it: those of the round, and
 // those of a step for which the loop pauses.
@@ -68,9 +75,7 @@ func (c *checker) followCancelInLoop(task *expectedTask, actual *record.Task) {
 		if !maps.EqualFunc(whole, loop.left, slices.Equal) {
 			c.world.fail("round", "loop %s drops round %d, which is half done", step.id, loop.round)
 		}
-		loop.round--
-		loop.seen = loop.round
-		loop.left, loop.agreed = nil, false
+		loop.dropRound()
 	}
 }
 

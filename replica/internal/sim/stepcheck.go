@@ -44,6 +44,7 @@ type expectedStep struct {
 	tookBack                 bool // an undo has taken back more than failed parts
 	undoneWithLoop           bool // it has repaired a failed loop, whose undo has taken it back too
 	isRebuilt                bool // it continues a removed step, of which only receipts were left
+	hasLeftGroup             bool // it has had an effect outside its group, which no undo takes back
 	openings                 int  // number of accepted OpenStep commands
 
 	// These lists of a plain step have an element for each member.
@@ -87,6 +88,7 @@ func (c *checker) followStepCommand(cmd record.Command, result record.Result) {
 		if result.Code == record.Duplicate && cmd.Rounds == 0 { // a plain step
 			c.world.fail("adopt", "step %s takes the tasks of another step for its own", cmd.ID)
 		}
+		c.followRerun(c.steps[cmd.ID], result)
 		if result.Code == record.OK {
 			c.followOpenStep(cmd)
 		}
@@ -120,7 +122,7 @@ func (c *checker) followOpenStep(cmd *record.OpenStep) {
 		c.allSteps = append(c.allSteps, step)
 	}
 	if step.tookBack {
-		c.world.fail("undo", "the undone step %s is open again", step.id)
+		c.followResumedUndo(step, cmd)
 	}
 	step.undone = false
 	step.openings++
@@ -135,8 +137,7 @@ func (c *checker) followOpenStep(cmd *record.OpenStep) {
 
 // hasLeftReceipts reports whether a member still has a change of a step, and a receipt for it.
 func (c *checker) hasLeftReceipts(step *expectedStep) bool {
-	isChanged := func(name string) bool { return c.layersSince(step, name) != nil }
-	return c.keepsReceipts && (step.isRebuilt || slices.ContainsFunc(step.group, isChanged))
+	return c.keepsReceipts && (step.isRebuilt || c.remainsInGroup(step))
 }
 
 func (c *checker) followStepChange(step *expectedStep, change record.StepChange, result record.Result) {
@@ -194,6 +195,8 @@ func (c *checker) addToStep(step *expectedStep, id, namespace string, w work) {
 		queuePosition: c.lastQueuePosition, joinsLate: true, step: step}
 	c.addTask(task)
 	step.tasks = append(step.tasks, task)
+	// No namespace shows whether a task without one has had an effect, so it counts at once.
+	step.hasLeftGroup = step.hasLeftGroup || namespace == ""
 }
 
 // addStepMessages is addSubtasks for a task of a step.
@@ -269,7 +272,11 @@ func (c *checker) stepTaskEnded(task *expectedTask) {
 	if task.finalState == record.Cancelled && !task.givenUp && !step.isGivenUp() {
 		c.world.fail("once", "task %s of step %s was cancelled without a reason", task.id, step.id)
 	}
-	switch position := slices.Index(step.group, task.namespace); {
+	position := slices.Index(step.group, task.namespace)
+	if task.finalState == record.Succeeded && position < 0 {
+		step.hasLeftGroup = true
+	}
+	switch {
 	case task.finalState != record.Succeeded:
 		if task.work.op == opPart {
 			step.excused[position] = true
@@ -364,10 +371,15 @@ func (c *checker) forgetIfRemoved(task *expectedTask) bool {
 	case !step.isGivenUp() || task.finalState == record.Succeeded:
 		c.world.fail("durable", "the %s task %s of step %s does not exist", task.finalState, task.id, step.id)
 	}
+	c.forgetTask(task)
+	return true
+}
+
+// forgetTask takes a task of a step out of the model, except for the list of that step's tasks.
+func (c *checker) forgetTask(task *expectedTask) {
 	if position := slices.Index(task.step.parts, task); position >= 0 {
 		task.step.parts[position] = nil
 	}
 	delete(c.tasks, task.id)
 	delete(c.checkpoints.newest, task.id)
-	return true
 }

@@ -1,0 +1,69 @@
+package sim
+
+import (
+	"slices"
+
+	"farm/scheduler/record"
+)
+
+// This file checks the repeated command of a step that was undone. Without receipts, farm refuses
+// it. With receipts, the step runs again if none of its effects has remained. If effects have
+// remained only outside the group, a resumption accepts the present state, and the step goes on.
+
+// hasChangeOf reports whether a namespace still has a change of a step. A removal takes the change
+// away, even if other work creates the namespace again.
+func (c *checker) hasChangeOf(step *expectedStep, name string) bool {
+	for _, l := range slices.Backward(c.layersSince(step, name)) {
+		if l.step == step {
+			return true
+		}
+		if l.before == nil {
+			return false
+		}
+	}
+	return false
+}
+
+// remainsInGroup reports whether any member still has a change of a step.
+func (c *checker) remainsInGroup(step *expectedStep) bool {
+	return slices.ContainsFunc(step.group, func(name string) bool { return c.hasChangeOf(step, name) })
+}
+
+// mayRunAgain reports whether an undo has taken away all effects of a step, and its receipts.
+func (c *checker) mayRunAgain(step *expectedStep) bool {
+	return c.keepsReceipts && step.undone && !step.hasLeftGroup && !c.remainsInGroup(step)
+}
+
+// followRerun gives up the earlier run of an undone step whose command is repeated. Farm forgets
+// that run before it judges the new one, so it can also do so for a command that it refuses.
+func (c *checker) followRerun(step *expectedStep, result record.Result) {
+	if step == nil || step.removed || !c.mayRunAgain(step) {
+		return
+	}
+	if result.Code != record.OK && c.state.StepInfo(step.id, nil) != nil {
+		return
+	}
+	step.removed, step.isRebuilt = true, false
+	// The tasks of the new run take the IDs of the succeeded ones.
+	step.tasks = slices.DeleteFunc(step.tasks, func(task *expectedTask) bool {
+		if task.finalState != record.Succeeded {
+			return false
+		}
+		if c.records[finishedTaskPrefix+task.id] == nil {
+			c.forgetTask(task)
+		}
+		return true
+	})
+}
+
+// followResumedUndo checks a command that continues a step whose work an undo has taken back. A
+// loop then goes on after its last complete round.
+func (c *checker) followResumedUndo(step *expectedStep, cmd *record.OpenStep) {
+	if !c.keepsReceipts || !cmd.Resume || c.remainsInGroup(step) {
+		c.world.fail("undo", "the undone step %s is open again", step.id)
+	}
+	step.tookBack = false
+	if loop := step.loop; loop != nil && len(loop.left) > 0 {
+		loop.dropRound()
+	}
+}
