@@ -43,7 +43,7 @@ func (c *checker) followRerun(step *expectedStep, result record.Result) {
 	if result.Code != record.OK && c.state.StepInfo(step.id, nil) != nil {
 		return
 	}
-	step.removed, step.isRebuilt = true, false
+	step.removed = true
 	// The tasks of the new run take the IDs of the succeeded ones.
 	step.tasks = slices.DeleteFunc(step.tasks, func(task *expectedTask) bool {
 		if task.finalState != record.Succeeded {

@@ -112,11 +112,14 @@ func (c *checker) followOpenStep(cmd *record.OpenStep) {
 	step := c.steps[cmd.ID]
 	isUnknown := step == nil || step.removed
 	if isUnknown || (step.hasLeftNothing() && !cmd.Resume) {
-		n, isRebuilt := len(cmd.Group), step != nil && c.hasLeftReceipts(step)
-		step = &expectedStep{id: cmd.ID, group: cmd.Group, opened: c.clock, isRebuilt: isRebuilt,
+		n, earlier := len(cmd.Group), step
+		step = &expectedStep{id: cmd.ID, group: cmd.Group, opened: c.clock,
 			parts: make([]*expectedTask, n), excused: make([]bool, n), overtaken: make([]bool, n)}
 		if cmd.Rounds > 0 {
 			step.loop = &expectedLoop{unbroken: map[int][][]string{}}
+		}
+		if earlier != nil && c.keepsReceipts && c.remainsInGroup(earlier) {
+			c.rebuild(step, earlier)
 		}
 		c.steps[step.id] = step
 		c.allSteps = append(c.allSteps, step)
@@ -135,9 +138,25 @@ func (c *checker) followOpenStep(cmd *record.OpenStep) {
 	}
 }
 
-// hasLeftReceipts reports whether a member still has a change of a step, and a receipt for it.
-func (c *checker) hasLeftReceipts(step *expectedStep) bool {
-	return c.keepsReceipts && (step.isRebuilt || c.remainsInGroup(step))
+// rebuild lets a step continue a removed one, of which only the receipts are left. A loop goes on
+// after the last complete round.
+func (c *checker) rebuild(step, earlier *expectedStep) {
+	step.isRebuilt, step.hasLeftGroup = true, earlier.hasLeftGroup
+	for _, name := range earlier.group {
+		for i, l := range c.layers[name] {
+			if l.step == earlier {
+				c.layers[name][i].step = step
+			}
+		}
+	}
+	if step.loop == nil || earlier.loop == nil {
+		return
+	}
+	loop := step.loop
+	loop.round, loop.seen, loop.agreed = earlier.loop.round, earlier.loop.round, earlier.loop.agreed
+	if len(earlier.loop.left) > 0 {
+		loop.dropRound()
+	}
 }
 
 func (c *checker) followStepChange(step *expectedStep, change record.StepChange, result record.Result) {

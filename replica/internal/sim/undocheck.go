@@ -94,7 +94,7 @@ func (c *checker) followUndo(step *expectedStep, result record.Result) {
 	for position, name := range step.group {
 		if c.layersSince(step, name) != nil {
 			changed = append(changed, position)
-			isPossible = isPossible && c.canRestore(step, name)
+			isPossible = isPossible && !step.isRebuilt && c.canRestore(step, name)
 		}
 	}
 	if result.Code != record.OK {
