@@ -92,6 +92,7 @@ type expectedTask struct {
 
 	isFromOutside     bool // a task outside the group of its step has sent it
 	hasUndoneReceiver bool // it is addressed to a member of a step that was undone
+	hasLostReceipt    bool // a removal or an undo has taken its effect away, in a farm with receipts
 	missedPartIn      int  // the opening of its step in which it has failed for lack of a part, or 0
 	needs             []string
 	requires          record.Requirements
@@ -642,10 +643,15 @@ func (c *checker) checkLosses(before priorState, guess bool, cause string) {
 
 // addSubmitted adds the task of an accepted submission to the model.
 func (c *checker) addSubmitted(submit *record.Submit) {
-	if c.tasks[submit.ID] != nil {
+	earlier := c.tasks[submit.ID]
+	if earlier != nil && !earlier.mayRunAgain() {
 		c.world.fail("durable", "farm accepted task %s again", submit.ID)
 	}
 	task := &expectedTask{id: submit.ID, namespace: submit.Namespace, kind: submit.Kind, body: submit.Body, job: submit.Job, work: readWork(submit.Body), queue: record.DefaultQueue}
+	if earlier != nil { // for a client that reads the task, the new run is like a retry
+		task.retries = earlier.retries + 1
+		delete(c.checkpoints.newest, task.id)
+	}
 	if o := submit.Options; o != nil {
 		task.queue, task.key = cmp.Or(o.Queue, task.queue), o.Key
 		task.needs, task.unique = o.Needs, o.Unique
@@ -664,14 +670,18 @@ func (c *checker) addSubmitted(submit *record.Submit) {
 	c.addTask(task)
 }
 
+// hasSubtasks reports whether a task outside all steps submits tasks when it succeeds.
+func (t *expectedTask) hasSubtasks() bool {
+	return slices.Contains([]string{opSpawn, opSend, opTick, opReceipt}, t.work.op) && !t.isFold()
+}
+
 // addSubtasks adds the tasks that a successful task submitted.
 func (c *checker) addSubtasks(parent *expectedTask) {
 	if parent.step != nil {
 		c.addStepMessages(parent)
 		return
 	}
-	hasSubtasks := slices.Contains([]string{opSpawn, opSend, opTick, opReceipt}, parent.work.op)
-	if !hasSubtasks || parent.isFold() {
+	if !parent.hasSubtasks() {
 		return
 	}
 	subtasks := subtasksOf(parent.work.op, parent.id, parent.job)
@@ -1008,6 +1018,7 @@ func (c *checker) applyToNamespace(task *expectedTask) {
 	switch kind {
 	case record.Drop:
 		c.namespaces[task.namespace] = &expectedNamespace{lastPosition: ns.lastPosition}
+		c.removeReceipts(task)
 	case record.Patch:
 		patch, _ := record.DecodeDelta(task.body)
 		ns.apply(&patch)

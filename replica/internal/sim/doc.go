@@ -66,7 +66,7 @@
 // A checker applies the committed log to its own scheduler. It computes the expected results
 // from the commands and from the events on the workers:
 //
-//	durable         acknowledged tasks and final tasks exist
+//	durable         acknowledged tasks and final tasks exist, and keep their IDs until a removal or an undo takes their receipts
 //	once            a task ends once, and its result does not change; its changes and the tasks
 //	                that it submits take effect once if it succeeds, and otherwise not at all
 //	order           the tasks of a namespace take effect in the order of submission, except

@@ -9,6 +9,26 @@ import (
 // This file checks the repeated command of a step that was undone. Without receipts, farm refuses
 // it. With receipts, the step runs again if none of its effects has remained. If effects have
 // remained only outside the group, a resumption accepts the present state, and the step goes on.
+// A single task runs again likewise.
+
+// removeReceipts follows a task that removes its namespace, and with it the receipts there.
+func (c *checker) removeReceipts(remover *expectedTask) {
+	if !c.keepsReceipts {
+		return
+	}
+	for _, task := range c.tasks { // the order does not matter
+		hasRunThere := task.namespace == remover.namespace && task.finalState == record.Succeeded
+		if hasRunThere && task != remover && task.kind != record.Drop {
+			task.hasLostReceipt = true
+		}
+	}
+}
+
+// mayRunAgain reports whether the ID of a single task is free, because all its effects are gone.
+func (t *expectedTask) mayRunAgain() bool {
+	isSingle := t.step == nil && t.job == ""
+	return isSingle && t.hasLostReceipt && !t.hasSubtasks() && !t.work.isTransfer()
+}
 
 // hasChangeOf reports whether a namespace still has a change of a step. A removal takes the change
 // away, even if other work creates the namespace again.

@@ -16,6 +16,7 @@ import (
 // layer is one change of a namespace, or consecutive changes that one step has made to a member.
 type layer struct {
 	step   *expectedStep     // nil for any other work
+	task   *expectedTask     // the first task that has made the change
 	before map[string]string // the earlier items; nil if the namespace did not exist
 
 	repairs  *expectedStep // in a repair: the failed loop
@@ -31,7 +32,7 @@ func (c *checker) addLayer(task *expectedTask, before map[string]string) {
 	if step != nil && len(layers) > 0 && layers[len(layers)-1].step == step {
 		return
 	}
-	added := layer{step: step, before: before}
+	added := layer{step: step, task: task, before: before}
 	if loop := failedLoopBelow(layers); loop != nil && task.isChangeByUser() {
 		added.repairs, added.openings = loop, loop.openings
 	}
@@ -166,6 +167,7 @@ func (c *checker) restoreEnded(task *expectedTask) {
 	ns.items = undone[0].before
 	ns.versions = append(ns.versions, ns.items)
 	for _, l := range undone {
+		l.task.hasLostReceipt = c.keepsReceipts
 		if l.step != nil && l.step != step {
 			l.step.undoneWithLoop = true
 		}
