@@ -133,10 +133,14 @@ func (s *expectedStep) keepMessagesFromOutside() {
 	})
 }
 
-// isBusy reports whether a task of a step runs, or other work waits or a loop runs in its group.
+// isBusy reports whether a task of a step runs, or its group has waiting work or a running loop
+// besides the step itself.
 func (c *checker) isBusy(step *expectedStep) bool {
-	runsLoop := func(name string) bool { return c.state.Membership(name).Loop != "" }
-	if step.loop == nil && slices.ContainsFunc(step.group, runsLoop) {
+	runsOtherLoop := func(name string) bool {
+		loop := c.state.Membership(name).Loop
+		return loop != "" && loop != step.id
+	}
+	if slices.ContainsFunc(step.group, runsOtherLoop) {
 		return true
 	}
 	for _, task := range c.tasks { // the order does not matter
