@@ -49,6 +49,13 @@ func (c *checker) remainsInGroup(step *expectedStep) bool {
 	return slices.ContainsFunc(step.group, func(name string) bool { return c.hasChangeOf(step, name) })
 }
 
+// hasLostReceipt reports whether a removal or an undo has taken the rounds of a loop out of a member.
+func (c *checker) hasLostReceipt(step *expectedStep) bool {
+	lacksChange := func(name string) bool { return !c.hasChangeOf(step, name) }
+	hasPlainRounds := step.loop.round > 0 && !step.hasStoreIntervals()
+	return c.keepsReceipts && hasPlainRounds && slices.ContainsFunc(step.group, lacksChange)
+}
+
 // mayRunAgain reports whether an undo has taken away all effects of a step, and its receipts.
 func (c *checker) mayRunAgain(step *expectedStep) bool {
 	return c.keepsReceipts && step.undone && !step.hasLeftGroup && !c.remainsInGroup(step)

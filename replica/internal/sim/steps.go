@@ -230,7 +230,7 @@ func (c *checker) completeSteps() {
 		if step.isGivenUp() {
 			continue
 		}
-		const withResume, withoutResume = true, false
+		const withResume = true
 		switch {
 		case step.loop == nil:
 			lacksPart := slices.Contains(step.parts, nil) || step.resumed // a resumption expects the failed parts again
@@ -242,7 +242,7 @@ func (c *checker) completeSteps() {
 		case len(step.failures()) > 0, step.hasStoreIntervals() && c.hasLostOwner():
 			c.world.repeatLoop(step, withResume)
 		case step.loop.stopped && !step.loop.isComplete():
-			c.world.repeatLoop(step, withoutResume)
+			c.world.repeatLoop(step, c.hasLostReceipt(step)) // only a resumption accepts that loss
 		}
 	}
 }
