@@ -1097,7 +1097,7 @@ func (c *checker) checkAnswer(cmd record.Command, result record.Result) {
 	if !ok || (result.Code != record.OK && result.Code != record.Duplicate) {
 		return
 	}
-	isUndone := submit.Step != "" && c.steps[submit.Step].undone
+	isUndone := c.forgottenTasks[submit.ID] // the answer can arrive after the undo of the task's step
 	// For a duplicate, result.Detail can name the task that holds the unique key.
 	if c.tasks[cmp.Or(result.Detail, submit.ID)] == nil && !isUndone {
 		c.world.fail("durable", "task %s was acknowledged, but is not in the log", submit.ID)

@@ -20,6 +20,7 @@ type expectedSteps struct {
 	layers           map[string][]layer       // changes that an undo could take back, by namespace
 	undoes           map[string]*expectedStep // by the ID of a task that undoes the step in one member
 	storedEffects    map[string]bool          // numbers of the effects whose calls have committed
+	forgottenTasks   map[string]bool          // IDs of all tasks of steps that farm has rightly removed
 	removedLoopTasks []string                 // IDs of the tasks of loops that farm has forgotten
 
 	// keepsReceipts means that the messages of a step with an ID never run without the part of their
@@ -29,7 +30,7 @@ type expectedSteps struct {
 
 func newExpectedSteps() expectedSteps {
 	return expectedSteps{steps: map[string]*expectedStep{}, layers: map[string][]layer{}, undoes: map[string]*expectedStep{},
-		storedEffects: map[string]bool{}}
+		storedEffects: map[string]bool{}, forgottenTasks: map[string]bool{}}
 }
 
 // expectedStep is a plain step or a loop.
@@ -399,6 +400,7 @@ func (c *checker) forgetTask(task *expectedTask) {
 	if position := slices.Index(task.step.parts, task); position >= 0 {
 		task.step.parts[position] = nil
 	}
+	c.forgottenTasks[task.id] = true
 	delete(c.tasks, task.id)
 	delete(c.checkpoints.newest, task.id)
 }
