@@ -90,7 +90,7 @@
 //	                after too many it is parked
 //	patience        farm waits for a long attempt of a silent worker about as long as it has run,
 //	                counting only time with a leader, and for no other attempt; a silent worker
-//	                receives no tasks, except for those of a store interval for which farm waits likewise
+//	                receives no tasks, except for those of a store interval for which farm waits likewise, but ten seconds at least
 //	kept            the lost attempt of a worker that returns continues if nothing has replaced it, and the
 //	                worker is never told to abandon it
 //	fault           a fault of a worker uses no retry, unless all suitable workers are unfit for the task

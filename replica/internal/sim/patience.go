@@ -24,6 +24,8 @@ const (
 	steadyAfter = 1500 * time.Millisecond
 	// ageError is the greatest error of an age: farm corrects and records ages only once a second.
 	ageError = 1200 * time.Millisecond
+	// leastIntervalWait is the wait that even a young store interval gets, as docs/loops.md says.
+	leastIntervalWait = 10 * time.Second
 )
 
 // addLongTasks adds long tasks to a third of the plans, and faults that last about as long as these
@@ -175,7 +177,7 @@ func (n *node) checkWaits(lost *record.WorkerLost, awaited []record.AwaitedAttem
 }
 
 // checkWaitForStoreInterval checks that the leader waits no longer for a store interval than it has
-// run.
+// run, or than leastIntervalWait.
 func (n *node) checkWaitForStoreInterval(w *record.Worker, awaited []record.AwaitedAttempt, limit time.Duration) {
 	// The wait for a store interval has the ID of its loop in place of a task ID.
 	i := slices.IndexFunc(awaited, func(a record.AwaitedAttempt) bool { return a.Task == intervalLoopID })
@@ -183,7 +185,7 @@ func (n *node) checkWaitForStoreInterval(w *record.Worker, awaited []record.Awai
 		return
 	}
 	age := time.Duration(n.logTime() - n.world.checker.state.StepInfo(intervalLoopID, nil).StoredAt)
-	if left := time.Duration(awaited[i].Left); left > min(age, limit) {
+	if left := time.Duration(awaited[i].Left); left > min(max(age, leastIntervalWait), limit) {
 		n.world.fail("patience", "farm waits %v on %s for a stretch that is at most %v old", left, w.ID, age)
 	}
 }
