@@ -71,7 +71,7 @@ func (c *checker) followRerun(step *expectedStep, result record.Result) {
 		return
 	}
 	step.removed = true
-	// The tasks of the new run take the IDs of the succeeded ones.
+	// Farm removes the succeeded parts, whose IDs the new run needs, and keeps their messages.
 	step.tasks = slices.DeleteFunc(step.tasks, func(task *expectedTask) bool {
 		if task.finalState != record.Succeeded {
 			return false

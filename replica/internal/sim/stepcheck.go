@@ -1,8 +1,9 @@
 package sim
 
 import (
+	"fmt"
+	"regexp"
 	"slices"
-	"strings"
 	"time"
 
 	"farm/scheduler/record"
@@ -224,14 +225,26 @@ func (c *checker) addStepMessages(task *expectedTask) {
 	if task.step.hasStoreIntervals() { // findIntervalTasks adds the messages of that loop
 		return
 	}
-	for _, m := range task.work.messagesIn(task.step.group, task.id) {
-		if actual := c.state.Task(m.id); actual == nil || actual.Namespace != m.namespace {
+	for _, m := range task.work.messagesIn(task.step.group, c.baseOfMessages(task)) {
+		isOfEarlierRun := task.step.loop == nil && c.tasks[m.id] != nil
+		if actual := c.state.Task(m.id); actual == nil || actual.Namespace != m.namespace || isOfEarlierRun {
 			c.world.fail("once", "task %s succeeded, but has not sent %s to %q", task.id, m.id, m.namespace)
 		}
 		c.world.stats.Spawned++
 		c.addToStep(task.step, m.id, m.namespace, m.work)
 		c.tasks[m.id].isFromOutside = !slices.Contains(task.step.group, task.namespace)
 	}
+}
+
+// baseOfMessages returns the beginning of the IDs of a task's messages. A part that runs again after
+// an undo uses ID/rORDER, if the messages of its earlier run still have their IDs.
+func (c *checker) baseOfMessages(task *expectedTask) string {
+	if actual := c.state.Task(task.id); actual != nil {
+		if base := fmt.Sprint(task.id, "/r", actual.Order); c.state.Task(base+"/1") != nil {
+			return base
+		}
+	}
+	return task.id
 }
 
 // findStepTasks finds the tasks that farm has created or resumed by itself. Work budgets decide
@@ -265,8 +278,12 @@ func (t *expectedTask) mayBeRevived() bool {
 	return t.step != nil && t.missedPartIn > 0 && t.missedPartIn < t.step.openings
 }
 
-// senderOf returns the ID of the task that has sent a message, whose own ID is SENDER/N.
-func senderOf(message string) string { return message[:max(strings.LastIndex(message, "/"), 0)] }
+// messageSuffix matches what the ID of a message adds to the ID of its sender.
+var messageSuffix = regexp.MustCompile(`(/r\d+)?/[^/]*$|^[^/]*$`)
+
+// senderOf returns the ID of the task that has sent a message, whose own ID is SENDER/N or
+// SENDER/rORDER/N.
+func senderOf(message string) string { return messageSuffix.ReplaceAllString(message, "") }
 
 // endsWithItsNamespace reports whether a task is a message of a namespace to itself, and that
 // namespace is being removed.

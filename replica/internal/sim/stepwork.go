@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -74,7 +75,7 @@ func (w *worker) runInStep(exec *execution, report *attempts.Report) {
 	if taskWork.op == opPart {
 		taskWork = taskWork.inPart(w.world.plan.Seed, place.Round, place.Position)
 	}
-	for _, m := range taskWork.messagesIn(place.Group, exec.Task) {
+	for _, m := range taskWork.messagesIn(place.Group, cmp.Or(exec.Assign.SubtaskBase, exec.Task)) {
 		r.Submits = append(r.Submits, m.submit())
 	}
 	switch roll := taskWork.choose("luck", exec.Number) % 25; roll {
