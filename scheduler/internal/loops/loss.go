@@ -109,6 +109,13 @@ func (s *Store) EndDiscard(step *Step, suffix, level uint64) {
 	step.Stalled = nil
 }
 
+// DiscardUndoneRound returns an undone loop to the end of its last complete round. It discards the
+// present round like a store interval without working copies. The farm has never used the suffix.
+func (s *Store) DiscardUndoneRound(step *Step, suffix, level uint64) {
+	step.StoreInterval.Number = suffix // only a loop with such a number stores its suffix
+	s.EndDiscard(step, suffix, level)
+}
+
 // DropSpoilt drops a store interval that cannot take the report of one of its tasks, and reports
 // whether it has. checked is the result of the report's checks.
 func (h *WorkingCopyHomes) DropSpoilt(step *Step, task *record.Task, report *record.Complete, checked record.Result, at record.Moment) bool {

@@ -359,10 +359,24 @@ func (r *Replay) acceptLosses(at record.Moment) {
 	// An undone step goes on as if it had stopped after its last complete round.
 	if step.Undone {
 		step.Undone, step.TookBack = false, false
+		if step.IsLoop() && step.Round > step.Done {
+			r.discardUndoneRound(at)
+		}
 		step.Round = step.Done
 		step.Created = uint64(len(step.Group)) // that round lacks no parts
 		step.Stopping = step.IsLoop()
 	}
+}
+
+// discardUndoneRound removes the parts of the round that an undo has left incomplete. The loop
+// repeats that round with new IDs, so that no late report can pass for one of the repetition.
+func (r *Replay) discardUndoneRound(at record.Moment) {
+	loop := r.step
+	for position := range loop.Group {
+		r.retention.ForgetPart(loop, loop.Round, position, at)
+	}
+	r.counters.Order++
+	r.steps.DiscardUndoneRound(loop, r.counters.Order, at.Level)
 }
 
 // replaceLostReceipts is acceptLosses for a command without a record. It gives the members new
