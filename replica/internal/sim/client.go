@@ -80,7 +80,7 @@ func (w *world) inject(e *Event) {
 			return &record.Retry{ID: e.ID, Request: fmt.Sprint(e.At)}
 		})
 	case doRaise:
-		w.callFarm("raise", func() record.Command { return &record.RaiseLevel{Level: record.NewestLevel} })
+		w.raise(e)
 	case doRead:
 		w.read(e.ID, 0)
 	case doDrain:
@@ -296,6 +296,9 @@ func (w *world) receiveAnswer(call *clientCall, result record.Result) {
 		w.recordEvent("%s: %s", call.name, result.Code)
 		if w.operator != nil && result.Code != record.OK {
 			w.operator.readRefusal(call.cmd, result.Detail)
+		}
+		if call.name == raiseCall || call.name == adoptCall {
+			w.backfillReceipts()
 		}
 	}
 	w.checker.checkAnswer(call.cmd, result)

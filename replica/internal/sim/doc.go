@@ -16,7 +16,7 @@
 // the first three kinds an operator follows the advice in the status, in refusals and in remarks. A
 // third of the farms have a tiny limit of memory, so that all kinds of work meet refusals and work
 // budgets. Each farm begins at the feature level of the last release, and most rise to the newest
-// level.
+// level, at which their work gets receipts.
 //
 // # Terms
 //

@@ -14,8 +14,18 @@ import (
 // This file covers the upgrade from the last release. Each farm begins at the feature level of that
 // release, and most farms rise to the newest level.
 
-// doRaise raises the feature level to the newest one.
+// doRaise raises the feature level to the newest one, and then gives the stored work its receipts.
 const doRaise = "raise"
+
+// opLevelOnly lets doRaise omit the receipts. A real farm is in that state only for a moment. It
+// serves transcripts that depend on their exact timing, which any further call would change.
+const opLevelOnly = "level-only"
+
+// These are the names of the calls after whose answers the stored work gets receipts.
+const (
+	raiseCall = "raise"
+	adoptCall = "adopt"
+)
 
 // addRaise lets most farms reach the newest feature level: some at the start, others under load,
 // like farms whose last node was upgraded.
@@ -27,6 +37,23 @@ func (p *planner) addRaise() {
 		p.add(Event{At: time.Duration(rnd.Int64N(int64(eventPeriod))), Do: doRaise})
 	default:
 		p.add(Event{Do: doRaise})
+	}
+}
+
+// raise carries out an event doRaise. Unless that has opLevelOnly, backfillReceipts follows.
+func (w *world) raise(e *Event) {
+	name := raiseCall
+	if e.Op == opLevelOnly {
+		name += " " + opLevelOnly
+	}
+	w.callFarm(name, func() record.Command { return &record.RaiseLevel{Level: record.NewestLevel} })
+}
+
+// backfillReceipts proposes record.AdoptWork unless all work has its receipts. It is called again
+// after the answer, so it does what a leader does in package membership.
+func (w *world) backfillReceipts() {
+	if _, forEarlierWork := w.checker.state.Ledgers().AreKept(); !forEarlierWork {
+		w.callAgain(adoptCall, func() record.Command { return &record.AdoptWork{} })
 	}
 }
 
