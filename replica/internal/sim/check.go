@@ -92,7 +92,7 @@ type expectedTask struct {
 
 	isFromOutside     bool // a task outside the group of its step has sent it
 	hasUndoneReceiver bool // it is addressed to a member of a step that was undone
-	hasLostReceipt    bool // a removal or an undo has taken its effect away, in a farm with receipts
+	hasLostReceipt    bool // a removal or an undo has taken its effect away
 	missedPartIn      int  // the opening of its step in which it has failed for lack of a part, or 0
 	needs             []string
 	requires          record.Requirements
@@ -644,7 +644,7 @@ func (c *checker) checkLosses(before priorState, guess bool, cause string) {
 // addSubmitted adds the task of an accepted submission to the model.
 func (c *checker) addSubmitted(submit *record.Submit) {
 	earlier := c.tasks[submit.ID]
-	if earlier != nil && !earlier.mayRunAgain() {
+	if earlier != nil && !(c.keepsReceipts && earlier.mayRunAgain()) {
 		c.world.fail("durable", "farm accepted task %s again", submit.ID)
 	}
 	task := &expectedTask{id: submit.ID, namespace: submit.Namespace, kind: submit.Kind, body: submit.Body, job: submit.Job, work: readWork(submit.Body), queue: record.DefaultQueue}

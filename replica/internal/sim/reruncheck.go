@@ -11,11 +11,9 @@ import (
 // remained only outside the group, a resumption accepts the present state, and the step goes on.
 // A single task runs again likewise.
 
-// removeReceipts follows a task that removes its namespace, and with it the receipts there.
+// removeReceipts follows a task that removes its namespace, and with it the receipts there. The
+// adoption treats the tasks before an earlier removal as if they had lost their receipts too.
 func (c *checker) removeReceipts(remover *expectedTask) {
-	if !c.keepsReceipts {
-		return
-	}
 	for _, task := range c.tasks { // the order does not matter
 		hasRunThere := task.namespace == remover.namespace && task.finalState == record.Succeeded
 		if hasRunThere && task != remover && task.kind != record.Drop {
