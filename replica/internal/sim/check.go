@@ -92,12 +92,14 @@ type expectedTask struct {
 
 	isFromOutside     bool // a task outside the group of its step has sent it
 	hasUndoneReceiver bool // it is addressed to a member of a step that was undone
-	hasLostReceipt    bool // a removal or an undo has taken its effect away
-	missedPartIn      int  // the opening of its step in which it has failed for lack of a part, or 0
-	needs             []string
-	requires          record.Requirements
-	unique            *record.UniqueKey
-	submitOrder       int // position in the order of submissions and retries
+	hasLostReceipt    bool // a removal, an undo or a restore has taken its effect away
+
+	versionBefore uint64 // the version of its namespace on which it has taken effect
+	missedPartIn  int    // the opening of its step in which it has failed for lack of a part, or 0
+	needs         []string
+	requires      record.Requirements
+	unique        *record.UniqueKey
+	submitOrder   int // position in the order of submissions and retries
 	timing
 	// waitingAfter is 1 + the number of the task's last attempt if only a lack of capacity has kept
 	// the task from starting after the previous command, and otherwise 0. See
@@ -644,7 +646,7 @@ func (c *checker) checkLosses(before priorState, guess bool, cause string) {
 // addSubmitted adds the task of an accepted submission to the model.
 func (c *checker) addSubmitted(submit *record.Submit) {
 	earlier := c.tasks[submit.ID]
-	if earlier != nil && !(c.keepsReceipts && earlier.mayRunAgain()) {
+	if earlier != nil && !c.isIDFree(earlier) {
 		c.world.fail("durable", "farm accepted task %s again", submit.ID)
 	}
 	task := &expectedTask{id: submit.ID, namespace: submit.Namespace, kind: submit.Kind, body: submit.Body, job: submit.Job, work: readWork(submit.Body), queue: record.DefaultQueue}
@@ -1012,6 +1014,7 @@ func (c *checker) applyToNamespace(task *expectedTask) {
 	ns := c.namespace(task.namespace)
 	version, money := ns.version(), moneyIn(ns.items)
 	kind, before := task.kind, ns.items
+	task.versionBefore = version
 	if task.work.op == opClose { // a method that removes its object
 		kind = record.Drop
 	}
@@ -1027,6 +1030,7 @@ func (c *checker) applyToNamespace(task *expectedTask) {
 		if restoredVersion == 0 || restoredVersion > ns.version() {
 			c.world.fail("space", "namespace %s with version %d was restored to the unknown version %d", task.namespace, ns.version(), restoredVersion)
 		}
+		c.restoreReceipts(task.namespace, restoredVersion)
 		if old := ns.versions[restoredVersion-1]; !maps.Equal(old, ns.items) {
 			ns.items = old
 			ns.versions = append(ns.versions, old)

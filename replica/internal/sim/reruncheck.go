@@ -22,10 +22,30 @@ func (c *checker) removeReceipts(remover *expectedTask) {
 	}
 }
 
-// mayRunAgain reports whether the ID of a single task is free, because all its effects are gone.
-func (t *expectedTask) mayRunAgain() bool {
-	isSingle := t.step == nil && t.job == ""
-	return isSingle && t.hasLostReceipt && !t.hasSubtasks() && !t.work.isTransfer()
+// restoreReceipts follows a restore, which takes away the receipts of the tasks after that version.
+func (c *checker) restoreReceipts(namespace string, version uint64) {
+	for _, task := range c.tasks { // the order does not matter
+		hasRunThere := task.namespace == namespace && task.finalState == record.Succeeded
+		if hasRunThere && task.versionBefore >= version {
+			task.hasLostReceipt = true
+		}
+	}
+}
+
+// isIDFree reports whether a single task may run again, because all its effects are gone, also those
+// of its subtasks.
+func (c *checker) isIDFree(task *expectedTask) bool {
+	isSingle := task.step == nil && task.job == ""
+	if !c.keepsReceipts || !isSingle || !task.hasLostReceipt || task.work.isTransfer() {
+		return false
+	}
+	if !task.hasSubtasks() {
+		return true
+	}
+	return !slices.ContainsFunc(subtasksOf(task.work.op, task.id, task.job), func(sub subtask) bool {
+		known := c.tasks[sub.id]
+		return known != nil && !c.isIDFree(known)
+	})
 }
 
 // hasChangeOf reports whether a namespace still has a change of a step. A removal takes the change
