@@ -234,10 +234,13 @@ func (t *tx) loadVars(u *unit) error {
 			}
 			variable = t.inst.vars[u.oldVars[v.Name].Name]
 		}
-		if stored := t.live.items[item.VarPrefix+v.Name]; !sameItem(variable.item, stored) {
-			if err := t.decode(v.Name, u); err != nil {
-				return err
-			}
+		stored := t.live.items[item.VarPrefix+v.Name]
+		if sameItem(variable.item, stored) {
+			// The item can be an equal one of an earlier namespace, which must not stay in memory.
+			t.inst.tracker.Rebase(v.Name, variable.item, stored)
+			variable.item = stored
+		} else if err := t.decode(v.Name, u); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -163,6 +163,19 @@ func (t *Tracker) Forget(name string) {
 	}
 }
 
+// Rebase tells the tracker that the stored bytes of a variable have moved from old to an equal
+// copy. The tracker then no longer keeps old in memory.
+func (t *Tracker) Rebase(name string, old, equal []byte) {
+	o := t.outlines[name]
+	if o == nil {
+		return
+	}
+	// Of the variables that share memory, only one has stored bytes that end with the data.
+	if start := len(old) - len(o.Data); start >= 0 && &old[start] == &o.Data[0] {
+		o.Data = equal[start:]
+	}
+}
+
 // addOutline adds an outline, which can be nil.
 func (t *Tracker) addOutline(o *outline) {
 	if o == nil {
