@@ -161,6 +161,7 @@ func (g *Gauge) BeforeLoading(stored int) {
 	}
 	g.loadedBytes += int64(stored)
 	if g.phase != Loading && g.loadedBytes >= smallStoredBytes {
+		g.unencoded.hasLoaded = true
 		g.enter(Loading)
 	}
 }
@@ -175,6 +176,7 @@ func (g *Gauge) BeforeStoring() {
 		return
 	}
 	g.phase, g.announced = Storing, g.Held()
+	g.unencoded.hasStored = true
 	// Announce all memory in use, garbage included, because any of it may be new variables.
 	g.setGoal(g.announce(Storing, max(usage.inUse-g.baseline, 0)))
 	if g.freeIfOverGoal() { // the measurement is now exact, so announce it instead
@@ -238,6 +240,7 @@ func (g *Gauge) End() (allocated int64) {
 // has loaded or encoded the uncommitted state of a namespace in a loop. All processes of a loop do
 // that at the same time, so their garbage would add up.
 func (g *Gauge) Tidy() {
+	g.unencoded.hasLoaded, g.unencoded.hasStored = false, false
 	if g.storedBytes < smallNewBytes && g.Held() < smallNewBytes {
 		return
 	}

@@ -1,6 +1,9 @@
 package gcpace
 
-import "runtime/debug"
+import (
+	"runtime"
+	"runtime/debug"
+)
 
 // A loop can store its variables only every few rounds. Between two such stores, a process keeps
 // its changes for many tasks without encoding them. If memory is short, the worker asks it to
@@ -16,6 +19,10 @@ type keptChanges struct {
 	forget              func() // drops the records; nil unless the present task has kept its changes
 	hasForgotten        bool   // forget has been called since the last encoding
 	allocatedAtEncoding int64  // allocated bytes at the end of the last phase Loading or Storing
+
+	// These phases have begun since the last Collect or Tidy. A measurement during a load can
+	// include the last namespace of the process, and one after a store the buffers of the encoder.
+	hasLoaded, hasStored bool
 }
 
 // leavePhase records that the variables equal their encoding, if the process has just loaded or
@@ -36,16 +43,22 @@ func (g *Gauge) Keep(forget func()) {
 }
 
 // Collect measures the process exactly and returns its garbage, unless it has hardly more memory
-// than at its last measurement. It does nothing unless the task has called Keep.
+// than at its last measurement, and that includes no leftovers of a load or a store. It does
+// nothing unless the task has called Keep.
 func (g *Gauge) Collect() {
 	const toleratedPart, toleratedBytes = 16, 1 << 20 // growth by a sixteenth plus 1 MiB is ignored
 	if g == nil || g.unencoded.forget == nil {
 		return
 	}
 	usage := g.read()
-	if usage.retained <= g.measured+g.Held()/toleratedPart+toleratedBytes {
+	hasGrown := usage.retained > g.measured+g.Held()/toleratedPart+toleratedBytes
+	if !hasGrown && !g.unencoded.hasLoaded && !g.unencoded.hasStored {
 		return
 	}
+	if g.unencoded.hasStored {
+		runtime.GC() // the buffers are in a sync.Pool, so they survive one collection
+	}
+	g.unencoded.hasLoaded, g.unencoded.hasStored = false, false
 	g.measureExactly()
 	tolerated := g.storedBytes/toleratedPart + toleratedBytes
 	// The stored form and the values together need about twice the stored size.

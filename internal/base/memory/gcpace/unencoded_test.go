@@ -4,6 +4,7 @@ import (
 	"math"
 	"runtime"
 	"runtime/debug"
+	"sync"
 	"testing"
 )
 
@@ -33,4 +34,37 @@ func TestCollectMeasuresGrowthButNoGarbage(t *testing.T) {
 	task(3, true, func() { variable = make([]byte, 2*size) })
 	task(4, false, func() { added = make([]byte, size) })
 	runtime.KeepAlive([][]byte{item, variable, old, added})
+}
+
+func TestCollectMeasuresNoLeftovers(t *testing.T) {
+	const size = 8 << 20
+	var buffers sync.Pool
+	for name, leave := range map[string]func(*Gauge){
+		"buffer of a store": func(g *Gauge) {
+			g.BeforeStoring()
+			buffers.Put(new([size]byte))
+		},
+		"last namespace during a load": func(g *Gauge) {
+			g.BeforeLoading(size)
+			last := make([]byte, 3*size) // enough to make the gauge measure
+			g.BeforeRunning()
+			runtime.KeepAlive(last)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			defer debug.SetGCPercent(debug.SetGCPercent(-1))
+			runtime.GC()
+			debug.FreeOSMemory()
+			g := NewGauge(func(Phase, int64) int64 { return math.MaxInt64 })
+			g.Begin(64<<20, size)
+			leave(g)
+			g.End()
+			g.Begin(64<<20, size)
+			g.Keep(func() {})
+			g.Collect()
+			if held := g.Held(); held > size/2 {
+				t.Errorf("the process holds %d bytes without a variable", held)
+			}
+		})
+	}
 }
