@@ -185,7 +185,7 @@ func (f *funcCompiler) fail(format string, a ...any) {
 
 func (f *funcCompiler) compileBlocks() {
 	f.assignSignature()
-	f.code.isWrapper = strings.Contains(f.fn.Synthetic, "wrapper") || strings.Contains(f.fn.Synthetic, "thunk")
+	f.code.isWrapper = strings.Contains(f.fn.Synthetic, "wrapper") || strings.Contains(f.fn.Synthetic, "thunk") || isStandIn(f.fn)
 	unevaluated := unevaluatedInstrs(f.fn) // such as the load in "for i := range *p"
 	receivers := dereferencedReceivers(f.fn)
 	for _, block := range f.order.blocks {

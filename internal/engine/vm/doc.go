@@ -63,6 +63,7 @@
 //     builtins.go, calls.go, channels.go, constants.go, conversions.go, interfaces.go, maps.go,
 //     moves.go, slices.go): the compiler
 //   - evalorder.go and syntax.go: what compiled Go does differently from package ssa
+//   - methodexprs.go: method expressions that package ssa cannot build
 //   - blockorder.go, branches.go, fuse.go, fusefloat.go, liveness.go and regalloc.go: the choice of
 //     instructions and registers
 //   - inline.go: copies of small functions in their callers

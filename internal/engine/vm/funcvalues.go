@@ -98,6 +98,9 @@ func elementAddress[T any](s []T, i int32) rtype.Pointer {
 // describeCode returns the description of a function without its captured variables.
 func describeCode(fn *ssa.Function) (desc FuncDescription, err error) {
 	place := placeOf(fn)
+	if isStandIn(fn) {
+		place = funcPlace{root: methodOfStandIn(fn)}
+	}
 	root := place.root
 	decl, _ := root.Object().(*types.Func)
 	if generic := root.Origin(); generic != nil {
@@ -116,8 +119,8 @@ func describeCode(fn *ssa.Function) (desc FuncDescription, err error) {
 	switch {
 	case strings.HasPrefix(root.Synthetic, "bound method wrapper"): // a method value, x.M
 		nameMethod("bound", root.FreeVars[0].Type())
-	case strings.HasPrefix(root.Synthetic, "thunk"): // a method expression, T.M
-		nameMethod("method", root.Params[0].Type())
+	case strings.HasPrefix(root.Synthetic, "thunk") || isStandIn(fn): // a method expression, T.M
+		nameMethod("method", fn.Params[0].Type())
 	case isCellBody:
 		if place.literal == nil {
 			return desc, errors.New("a function that exists only while its cell runs")
@@ -152,7 +155,7 @@ func placeOf(fn *ssa.Function) funcPlace {
 			place.literal = literal
 			place.pathInLiteral = "#1" + place.path
 		}
-		if i := slices.Index(fn.Parent().AnonFuncs, fn); i >= 0 {
+		if i := slices.Index(literalsOf(fn.Parent()), fn); i >= 0 {
 			place.path = fmt.Sprintf("#%d%s", i+1, place.path)
 		}
 	}
@@ -312,10 +315,11 @@ func (p *Incremental) findCode(name string, scope []types.Object) (*ssa.Function
 	}
 	for step := range strings.SplitSeq(path, "#") {
 		i, err := strconv.Atoi(step)
-		if err != nil || i < 1 || i > len(fn.AnonFuncs) {
+		literals := literalsOf(fn)
+		if err != nil || i < 1 || i > len(literals) {
 			return nil, fmt.Errorf("there is no function literal number %s", step)
 		}
-		fn = fn.AnonFuncs[i-1]
+		fn = literals[i-1]
 	}
 	return fn, nil
 }

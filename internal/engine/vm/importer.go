@@ -161,7 +161,7 @@ func NewInfo() *types.Info {
 	}
 }
 
-// Build returns the program for a package that was checked with im.
+// Build returns the program for a package that was checked with im. It can change the files.
 func (im *Importer) Build(pkg *types.Package, files []*ast.File, info *types.Info) (*ssa.Program, *ssa.Package) {
 	im.mu.Lock()
 	defer im.mu.Unlock()
@@ -187,6 +187,9 @@ func (im *Importer) Build(pkg *types.Package, files []*ast.File, info *types.Inf
 	}
 	for _, path := range slices.Sorted(maps.Keys(im.pkgs)) { // types can come from packages that pkg does not import itself
 		add(im.pkgs[path])
+	}
+	for _, file := range files {
+		addStandIns(im.fset, file, info)
 	}
 	ssaPkg := prog.CreatePackage(pkg, files, info, false /* importable */)
 	ssaPkg.Build()

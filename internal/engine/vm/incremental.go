@@ -61,6 +61,7 @@ func (p *Incremental) LoadWithViews(file *ast.File, scope []types.Object, views 
 			declared, err = nil, &LoadError{Msg: fmt.Sprint(r)}
 		}
 	}()
+	file = copyGenericDecls(file) // the caller can load the same declarations again
 	pkg, info, err := p.check(file, scope, views)
 	if err != nil && strings.Contains(err.Error(), unexportedLiteral) {
 		addFieldNames(file, info) // avoids the error; see unexportedLiteral
@@ -69,6 +70,7 @@ func (p *Incremental) LoadWithViews(file *ast.File, scope []types.Object, views 
 	if err != nil {
 		return nil, &LoadError{Msg: err.Error()}
 	}
+	addStandIns(p.fset, file, info)
 	p.importer.linkImports(p.prog, pkg, p.linked)
 	p.prog.CreatePackage(pkg, []*ast.File{file}, info, false /* importable */).Build()
 	isEarlier := map[types.Object]bool{}

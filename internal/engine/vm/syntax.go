@@ -240,7 +240,7 @@ func cutPackagePath(qualified string) (path, name string) {
 // over a function, within its parent.
 func literalSuffix(fn, parent *ssa.Function) string {
 	number := 0
-	for _, sibling := range parent.AnonFuncs {
+	for _, sibling := range literalsOf(parent) {
 		if isRangeBody(sibling) == isRangeBody(fn) { // the two kinds are counted separately
 			number++
 		}

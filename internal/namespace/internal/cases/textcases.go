@@ -44,6 +44,8 @@ var Refused = map[string]map[int]string{
 	"members of Go 1.27":                   {1: "strings.CutLast"},
 	"the generic method of a generator":    {1: "math/rand/v2.Rand.N", 2: "undefined"},
 
+	"method expressions of generic methods in generic code": {0: "the generic method", 1: "undefined", 2: "undefined", 3: "undefined"},
+
 	"tags and zero structs":                    {1: "would show the unexported field"},
 	"fmt of composite values":                  {1: "hides the methods of nested values"},
 	"stringers in containers":                  {1: "hides the methods of nested values"},
