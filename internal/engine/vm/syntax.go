@@ -100,7 +100,7 @@ func dereferencedReceivers(fn *ssa.Function) map[ssa.Instruction]ssa.Value {
 	ast.Inspect(fn.Syntax(), func(n ast.Node) bool {
 		switch n := n.(type) {
 		case *ast.CallExpr:
-			add(n.Lparen, n.Fun)
+			add(n.Lparen, withoutIndex(n.Fun))
 		case *ast.SelectorExpr:
 			add(n.Sel.Pos(), n)
 		}
