@@ -134,9 +134,25 @@ func (f *funcCompiler) compileTypeAssert(assertion *ssa.TypeAssert) {
 	if assertion.CommaOk {
 		f.emitZero(dst, to.shape)
 	} else {
-		f.emitGoFunc(func(_ *thread, ptrRegs, _ rtype.Pointer) { panicAssertion(ptrRegs, src.ptr, from, to) })
+		written := f.typeOf(writtenOperand(assertion).Type())
+		f.emitGoFunc(func(_ *thread, ptrRegs, _ rtype.Pointer) {
+			typeWord := *rtype.At[rtype.Pointer](ptrRegs, src.ptr*regSize)
+			panicAssertion(dynamicType(typeWord, from.hasMethods()), written, to)
+		})
 	}
 	f.setJumpTarget(jumpToEnd)
+}
+
+// writtenOperand returns the operand that an assertion has in the source. If type arguments make
+// the assertion impossible, package ssa first converts the operand to the empty interface. It uses
+// the one instance that NewInterfaceType returns, which differs from any and from an interface{} in
+// the source.
+func writtenOperand(assertion *ssa.TypeAssert) ssa.Value {
+	conversion, ok := assertion.X.(*ssa.ChangeInterface)
+	if ok && conversion.Type() == types.NewInterfaceType(nil, nil) {
+		return conversion.X
+	}
+	return assertion.X
 }
 
 // emitUnbox emits the load of the value in an interface. dataReg is the number of the register with
@@ -158,12 +174,13 @@ func (f *funcCompiler) compileAssertInterface(dst, src regs, from, to *vmType, c
 	f.emitGoFunc(func(_ *thread, ptrRegs, numRegs rtype.Pointer) {
 		words := *rtype.At[[2]rtype.Pointer](ptrRegs, src.ptr*regSize)
 		ok := false
-		if dynType := dynamicType(words[0], hasItab); dynType != nil {
+		dynType := dynamicType(words[0], hasItab)
+		if dynType != nil {
 			words[0], ok = to.itabFor(dynType)
 		}
 		if !ok {
 			if !commaOk {
-				panicAssertion(ptrRegs, src.ptr, from, to)
+				panicAssertion(dynType, from, to)
 			}
 			words = [2]rtype.Pointer{}
 		}
@@ -175,9 +192,7 @@ func (f *funcCompiler) compileAssertInterface(dst, src regs, from, to *vmType, c
 }
 
 // panicAssertion panics like the Go runtime for a failed type assertion.
-func panicAssertion(ptrRegs rtype.Pointer, firstReg int32, from, to *vmType) {
-	typeWord := *rtype.At[rtype.Pointer](ptrRegs, firstReg*regSize)
-	dynType := dynamicType(typeWord, from.hasMethods())
+func panicAssertion(dynType rtype.Type, from, to *vmType) {
 	staticType := from.runtimeType
 	missing := ""
 	if to.reflectType.Kind() == reflect.Interface {

@@ -46,6 +46,7 @@ var Refused = map[string]map[int]string{
 
 	"method expressions of generic methods in generic code": {0: "the generic method", 1: "undefined", 2: "undefined", 3: "undefined"},
 	"a generic method of a dereferenced nil pointer":        {0: "the generic method S.Name", 1: "undefined"},
+	"assertions that type arguments make impossible":        {1: "impossible type assertion"},
 
 	"tags and zero structs":                    {1: "would show the unexported field"},
 	"fmt of composite values":                  {1: "hides the methods of nested values"},
