@@ -76,8 +76,8 @@
 //   - nativecalls.go, directcalls.go, typedcalls.go, numericcalls.go and callbacks.go: calls
 //     between the program and native code
 //   - funcvalues.go and snippets.go: the names under which a namespace stores function values
-//   - intrinsics.go, runtimefuncs.go, sortfuncs.go and syncfuncs.go: native functions that the VM
-//     replaces by its own
+//   - intrinsics.go, locks.go, runtimefuncs.go, sortfuncs.go and syncfuncs.go: native functions
+//     that the VM replaces by its own
 //
 // The package reads no files and does not know namespaces.
 package vm

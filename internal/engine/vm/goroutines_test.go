@@ -1,10 +1,13 @@
 package vm_test
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"runtime"
 	"strings"
 	"testing"
+	"time"
 
 	"farm/internal/engine/vm"
 )
@@ -110,6 +113,43 @@ func TestDeadlocksInCallbacks(t *testing.T) {
 		if err := run(t.Context(), t, src, vm.MachineLimits{}, &output{}); err == nil || !strings.Contains(err.Error(), "deadlock") {
 			t.Errorf("%s: %v", wait, err)
 		}
+	}
+}
+
+// Other goroutines keep the lock taken until main has had it, so they end only if it gets its turn.
+func TestNoGoroutineStarvesAtALock(t *testing.T) {
+	const main = `var mu sync.%s
+func main() {
+	isOver := false
+	began := make(chan bool, 4)
+	for i := range 4 {
+		start(func() {
+			for goesOn := true; goesOn; {
+				mu.%s()
+				select { case began <- true: default: }
+				time.Sleep(time.Duration(20+7*i) * time.Millisecond)
+				goesOn = !isOver
+				mu.%s()
+			}
+		})
+	}
+	<-began
+	mu.Lock()
+	isOver = true
+	mu.Unlock()
+	wg.Wait()
+}`
+	for _, c := range []struct{ kind, lock, unlock string }{
+		{"Mutex", "Lock", "Unlock"},
+		{"RWMutex", "Lock", "Unlock"},
+		{"RWMutex", "RLock", "RUnlock"},
+	} {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		src := goroutineProgram(starts["WaitGroup.Go"], fmt.Sprintf(main, c.kind, c.lock, c.unlock))
+		if err := run(ctx, t, src, vm.MachineLimits{}, &output{}); err != nil {
+			t.Errorf("%s.%s: %v", c.kind, c.lock, err)
+		}
+		cancel()
 	}
 }
 

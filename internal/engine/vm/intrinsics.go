@@ -35,18 +35,12 @@ func init() {
 		"runtime.Goexit":  fixedIntrinsic(func(*thread, rtype.Pointer, rtype.Pointer) { panic(goexitPanic{}) }),
 		"runtime.Gosched": fixedIntrinsic(gosched),
 		"time.Sleep":      fixedIntrinsic(sleep),
-		"(*sync.Mutex).Lock": fixedIntrinsic(func(t *thread, ptrRegs, _ rtype.Pointer) {
-			t.lockOrStop(rtype.As[sync.Mutex](nonNilReceiver(ptrRegs)).TryLock)
-		}),
-		"(*sync.RWMutex).Lock": fixedIntrinsic(func(t *thread, ptrRegs, _ rtype.Pointer) {
-			t.lockOrStop(rtype.As[sync.RWMutex](nonNilReceiver(ptrRegs)).TryLock)
-		}),
-		"(*sync.RWMutex).RLock": fixedIntrinsic(func(t *thread, ptrRegs, _ rtype.Pointer) {
-			t.lockOrStop(rtype.As[sync.RWMutex](nonNilReceiver(ptrRegs)).TryRLock)
-		}),
-		"(*sync.rlocker).Lock": fixedIntrinsic(func(t *thread, ptrRegs, _ rtype.Pointer) {
-			t.lockOrStop(rtype.As[sync.RWMutex](nonNilReceiver(ptrRegs)).TryRLock)
-		}),
+
+		"(*sync.Mutex).Lock":    lockIntrinsic((*sync.Mutex).TryLock),
+		"(*sync.RWMutex).Lock":  lockIntrinsic((*sync.RWMutex).TryLock),
+		"(*sync.RWMutex).RLock": lockIntrinsic((*sync.RWMutex).TryRLock),
+		"(*sync.rlocker).Lock":  lockIntrinsic((*sync.RWMutex).TryRLock),
+
 		"(*sync.WaitGroup).Wait": fixedIntrinsic(func(t *thread, ptrRegs, _ rtype.Pointer) {
 			t.waitOrStop(rtype.As[sync.WaitGroup](nonNilReceiver(ptrRegs)).Wait)
 		}),
@@ -175,45 +169,6 @@ func sleep(t *thread, _, numRegs rtype.Pointer) {
 	case <-timer.C:
 	case <-t.run.stopped():
 		panic(stopPanic{})
-	}
-}
-
-// lockOrStop tries repeatedly to get a lock. It does not use the blocking methods of package sync,
-// because nothing can stop a goroutine that waits in them.
-func (t *thread) lockOrStop(tryLock func() bool) {
-	if tryLock() {
-		return
-	}
-	// The first attempts only yield the processor. After them the goroutine counts as waiting for
-	// the deadlock detector, and sleeps for a time that doubles up to a millisecond.
-	const spinAttempts, maxDoublings = 20, 10
-	w := waiter{thread: t}
-	for attempt := 0; ; attempt++ {
-		// lockTriedAt shows the detector whether anything has happened since the last attempt.
-		transitions := t.run.transitions.Load()
-		if tryLock() {
-			return
-		}
-		t.lockTriedAt.Store(transitions)
-		if attempt < spinAttempts {
-			t.checkStop()
-			runtime.Gosched()
-			continue
-		}
-		if attempt == spinAttempts {
-			w.begin()
-			t.run.lockWaiters.Store(t, nil)
-			defer t.run.lockWaiters.Delete(t)
-			defer w.end()
-		}
-		doublings := min(attempt-spinAttempts, maxDoublings)
-		timer := time.NewTimer(min(time.Microsecond<<doublings, time.Millisecond))
-		select {
-		case <-timer.C:
-		case <-w.alarm():
-			timer.Stop()
-			w.answerAlarm()
-		}
 	}
 }
 

@@ -37,6 +37,7 @@ type run struct {
 	goroutineCount int           // goroutines of the program, without the first one
 	noGoroutines   chan struct{} // receives a value when goroutineCount becomes zero; nil before the first goroutine
 
+	reservations lockReservations
 	deadlockDetector
 }
 
