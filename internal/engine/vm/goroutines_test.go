@@ -153,6 +153,34 @@ func main() {
 	}
 }
 
+// The readers need the lock at the same time. Go admits all of them, although another writer has
+// begun to wait before some of them.
+func TestReadersThatWaitForAWriterEnterTogether(t *testing.T) {
+	const main = `func main() {
+	for range 3 {
+		var mu sync.RWMutex
+		var arrived, entered sync.WaitGroup
+		mu.Lock()
+		entered.Add(8)
+		for i := range 8 {
+			arrived.Add(1)
+			start(func() { arrived.Done(); mu.RLock(); entered.Done(); entered.Wait(); mu.RUnlock() })
+			if i == 3 {
+				start(func() { mu.Lock(); mu.Unlock() })
+				time.Sleep(30 * time.Millisecond)
+			}
+		}
+		arrived.Wait()
+		time.Sleep(200 * time.Millisecond)
+		mu.Unlock()
+		wg.Wait()
+	}
+}`
+	if err := run(t.Context(), t, goroutineProgram(starts["WaitGroup.Go"], main), vm.MachineLimits{}, &output{}); err != nil {
+		t.Error(err)
+	}
+}
+
 // The only goroutine of the program sleeps, while a goroutine of a library waits.
 func TestWaitOfAForeignGoroutineIsNoDeadlock(t *testing.T) {
 	const src = `package main

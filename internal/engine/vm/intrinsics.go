@@ -38,8 +38,8 @@ func init() {
 
 		"(*sync.Mutex).Lock":    lockIntrinsic((*sync.Mutex).TryLock),
 		"(*sync.RWMutex).Lock":  lockIntrinsic((*sync.RWMutex).TryLock),
-		"(*sync.RWMutex).RLock": lockIntrinsic((*sync.RWMutex).TryRLock),
-		"(*sync.rlocker).Lock":  lockIntrinsic((*sync.RWMutex).TryRLock),
+		"(*sync.RWMutex).RLock": fixedIntrinsic(readLock),
+		"(*sync.rlocker).Lock":  fixedIntrinsic(readLock),
 
 		"(*sync.WaitGroup).Wait": fixedIntrinsic(func(t *thread, ptrRegs, _ rtype.Pointer) {
 			t.waitOrStop(rtype.As[sync.WaitGroup](nonNilReceiver(ptrRegs)).Wait)

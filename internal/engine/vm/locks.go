@@ -14,15 +14,21 @@ import (
 // if readers overlap. So a goroutine that has waited long reserves the lock, much as in the
 // starvation mode of sync.Mutex.
 
-// lockReservations has the locks of a run that only one goroutine may take next.
+// lockReservations has the locks of a run that a goroutine has reserved.
 type lockReservations struct {
 	count  atomic.Int32 // spares the lookup while there is no reservation
-	owners sync.Map     // address of a lock → *thread
+	byLock sync.Map     // address of a lock → *reservation
 }
+
+// reservation keeps other writers from a lock, and the readers that arrive later.
+type reservation struct{ owner *thread }
 
 // reserve reserves a lock for t, and reports whether that was possible.
 func (r *lockReservations) reserve(lock rtype.Pointer, t *thread) bool {
-	if _, isTaken := r.owners.LoadOrStore(lock, t); isTaken {
+	if r.of(lock) != nil { // spares the allocation
+		return false
+	}
+	if _, isTaken := r.byLock.LoadOrStore(lock, &reservation{owner: t}); isTaken {
 		return false
 	}
 	r.count.Add(1)
@@ -30,20 +36,27 @@ func (r *lockReservations) reserve(lock rtype.Pointer, t *thread) bool {
 }
 
 func (r *lockReservations) release(lock rtype.Pointer) {
-	r.owners.Delete(lock)
+	r.byLock.Delete(lock)
 	r.count.Add(-1)
 }
 
-// permits reports whether t may try a lock.
-func (r *lockReservations) permits(lock rtype.Pointer, t *thread) bool {
+// of returns the reservation of a lock, or nil.
+func (r *lockReservations) of(lock rtype.Pointer) *reservation {
 	if r.count.Load() == 0 {
-		return true
+		return nil
 	}
-	owner, isReserved := r.owners.Load(lock)
-	return !isReserved || owner == t
+	value, _ := r.byLock.Load(lock)
+	found, _ := value.(*reservation)
+	return found
 }
 
-// lockIntrinsic returns the intrinsic for a blocking method of a lock.
+// permits reports whether t may try a lock as a writer.
+func (r *lockReservations) permits(lock rtype.Pointer, t *thread) bool {
+	found := r.of(lock)
+	return found == nil || found.owner == t
+}
+
+// lockIntrinsic returns the intrinsic for the method Lock of a mutex.
 func lockIntrinsic[L any](tryLock func(*L) bool) intrinsicFactory {
 	return fixedIntrinsic(func(t *thread, ptrRegs, _ rtype.Pointer) {
 		lock := nonNilReceiver(ptrRegs)
@@ -52,6 +65,20 @@ func lockIntrinsic[L any](tryLock func(*L) bool) intrinsicFactory {
 			t.pollLock(lock, try)
 		}
 	})
+}
+
+// readLock implements RWMutex.RLock. Go admits all readers that have waited for a writer before it
+// lets the next writer exclude any. So a reader yields only to the reservation that it finds on its
+// arrival, and to none if a writer has the lock then.
+func readLock(t *thread, ptrRegs, _ rtype.Pointer) {
+	lock := nonNilReceiver(ptrRegs)
+	mutex := rtype.As[sync.RWMutex](lock)
+	if !mutex.TryRLock() {
+		t.pollLock(lock, mutex.TryRLock)
+	} else if earlier := t.run.reservations.of(lock); earlier != nil {
+		mutex.RUnlock()
+		t.pollLock(lock, func() bool { return t.run.reservations.of(lock) != earlier && mutex.TryRLock() })
+	}
 }
 
 // pollLock calls try until it gets the lock, or the run is stopped.

@@ -10,7 +10,7 @@ import (
 // This file has intrinsics, the VM's own faster versions, for common functions of sync and
 // sync/atomic. Each finds its receiver in the first pointer register at ptrRegs and its arguments
 // in the first number registers at numRegs, and overwrites these with its results.
-// Lock and RLock, which can block, are in intrinsics.go.
+// Lock and RLock, which can block, are in locks.go.
 
 func addSyncIntrinsics() {
 	methods := map[string]nativeFunc{
