@@ -67,6 +67,12 @@ func (c *checker) remainsInGroup(step *expectedStep) bool {
 	return slices.ContainsFunc(step.group, func(name string) bool { return c.hasChangeOf(step, name) })
 }
 
+// hasLeftReceipts reports whether any member still has a receipt of a step. The adoption gives
+// receipts only to the loops that the farm still has.
+func (c *checker) hasLeftReceipts(step *expectedStep) bool {
+	return c.keepsReceipts && !step.missedAdoption && c.remainsInGroup(step)
+}
+
 // hasLostReceipt reports whether a removal or an undo has taken the rounds of a loop out of a member.
 func (c *checker) hasLostReceipt(step *expectedStep) bool {
 	lacksChange := func(name string) bool { return !c.hasChangeOf(step, name) }

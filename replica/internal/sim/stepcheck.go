@@ -46,6 +46,7 @@ type expectedStep struct {
 	tookBack                 bool // an undo has taken back more than failed parts
 	undoneWithLoop           bool // it has repaired a failed loop, whose undo has taken it back too
 	isRebuilt                bool // it continues a removed step, of which only receipts were left
+	missedAdoption           bool // it is a loop that was removed before it could get receipts
 	hasLeftGroup             bool // it has had an effect outside its group, which no undo takes back
 	openings                 int  // number of accepted OpenStep commands
 
@@ -120,7 +121,7 @@ func (c *checker) followOpenStep(cmd *record.OpenStep) {
 		if cmd.Rounds > 0 {
 			step.loop = &expectedLoop{unbroken: map[int][][]string{}}
 		}
-		if earlier != nil && c.keepsReceipts && c.remainsInGroup(earlier) {
+		if earlier != nil && c.hasLeftReceipts(earlier) {
 			c.rebuild(step, earlier)
 		}
 		c.steps[step.id] = step
@@ -171,6 +172,9 @@ func (c *checker) followStepChange(step *expectedStep, change record.StepChange,
 		step.loop.stopped = true
 		step.loop.mayCut = c.state.Level >= since.CutRounds
 	case change == record.RemoveStep:
+		if !step.removed {
+			step.missedAdoption = step.loop != nil && !c.keepsReceipts
+		}
 		step.removed = true
 	default:
 		for position, part := range step.parts { // a seal: no further parts will come
