@@ -93,6 +93,7 @@ type expectedTask struct {
 	isFromOutside     bool // a task outside the group of its step has sent it
 	hasUndoneReceiver bool // it is addressed to a member of a step that was undone
 	hasLostReceipt    bool // a removal, an undo or a restore has taken its effect away
+	isOutdated        bool // it is a part that has seen the result of a loop which has gained rounds since
 
 	versionBefore uint64 // the version of its namespace on which it has taken effect
 	missedPartIn  int    // the opening of its step in which it has failed for lack of a part, or 0

@@ -9,7 +9,8 @@ import (
 // This file checks the repeated command of a step that was undone. Without receipts, farm refuses
 // it. With receipts, the step runs again if none of its effects has remained. If effects have
 // remained only outside the group, a resumption accepts the present state, and the step goes on.
-// A single task runs again likewise.
+// A single task runs again likewise, and so does a part that has seen the result of a loop which
+// gains rounds afterwards.
 
 // removeReceipts follows a task that removes its namespace, and with it the receipts there. The
 // adoption treats the tasks before an earlier removal as if they had lost their receipts too.
@@ -117,4 +118,44 @@ func (c *checker) followResumedUndo(step *expectedStep, cmd *record.OpenStep) {
 	if loop := step.loop; loop != nil && len(loop.left) > 0 {
 		loop.dropRound()
 	}
+}
+
+// outdateLaterParts follows the command of a loop. If the loop had ended and gains rounds, the later
+// parts in its members have seen an old result. Those of steps without messages may run again. Farm
+// would keep a part that has built on a variable, but the simulated items are no variables.
+func (c *checker) outdateLaterParts(step *expectedStep, rounds int) {
+	loop := step.loop
+	gainsRounds := loop.round > 0 && loop.isComplete() && !loop.agreed && rounds > loop.round
+	if !c.keepsReceipts || !gainsRounds {
+		return
+	}
+	isMessage := func(task *expectedTask) bool { return task.work.op != opPart }
+	for _, name := range step.group {
+		for _, l := range c.layersSince(step, name) {
+			isOfPlainStep := l.step != nil && l.step.loop == nil
+			if isOfPlainStep && !slices.ContainsFunc(l.step.tasks, isMessage) {
+				l.task.isOutdated = true
+			}
+		}
+	}
+}
+
+// forgetOutdatedParts follows the repeated command of a step, for which farm removes the outdated
+// parts. Their changes stay, but no longer belong to the step.
+func (c *checker) forgetOutdatedParts(step *expectedStep) {
+	if step == nil {
+		return
+	}
+	step.tasks = slices.DeleteFunc(step.tasks, func(task *expectedTask) bool {
+		if !task.isOutdated || c.records[finishedTaskPrefix+task.id] != nil {
+			return false
+		}
+		for i, l := range c.layers[task.namespace] {
+			if l.task == task {
+				c.layers[task.namespace][i].step = nil
+			}
+		}
+		c.forgetTask(task)
+		return true
+	})
 }

@@ -92,6 +92,7 @@ func (c *checker) followStepCommand(cmd record.Command, result record.Result) {
 			c.world.fail("adopt", "step %s takes the tasks of another step for its own", cmd.ID)
 		}
 		c.followRerun(c.steps[cmd.ID], result)
+		c.forgetOutdatedParts(c.steps[cmd.ID])
 		if result.Code == record.OK {
 			c.followOpenStep(cmd)
 		}
@@ -137,6 +138,7 @@ func (c *checker) followOpenStep(cmd *record.OpenStep) {
 	}
 	step.resumed = step.resumed || cmd.Resume
 	if step.loop != nil {
+		c.outdateLaterParts(step, int(cmd.Rounds))
 		step.loop.rounds, step.loop.stopped = int(cmd.Rounds), false
 	}
 }
@@ -157,6 +159,7 @@ func (c *checker) rebuild(step, earlier *expectedStep) {
 	}
 	loop := step.loop
 	loop.round, loop.seen, loop.agreed = earlier.loop.round, earlier.loop.round, earlier.loop.agreed
+	loop.rounds = earlier.loop.rounds
 	if len(earlier.loop.left) > 0 {
 		loop.dropRound()
 	}
