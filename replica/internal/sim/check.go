@@ -94,6 +94,7 @@ type expectedTask struct {
 	hasUndoneReceiver bool // it is addressed to a member of a step that was undone
 	hasLostReceipt    bool // a removal, an undo or a restore has taken its effect away
 	isOutdated        bool // it is a part that has seen the result of a loop which has gained rounds since
+	mayOvertake       bool // it is a message that farm could release without its part before the adoption
 
 	versionBefore uint64 // the version of its namespace on which it has taken effect
 	missedPartIn  int    // the opening of its step in which it has failed for lack of a part, or 0

@@ -101,12 +101,26 @@ func (c *checker) followStepCommand(cmd record.Command, result record.Result) {
 			c.followStepChange(step, cmd.Change, result)
 		}
 	case *record.AdoptWork:
-		c.keepsReceipts = c.keepsReceipts || result.Code == record.OK
+		if result.Code == record.OK && !c.keepsReceipts {
+			c.beginReceipts()
+		}
 	case *record.AdvanceFastPath:
 		c.followFastPath(cmd, result)
 	case *record.Submit:
 		if cmd.Step != "" {
 			c.followPart(c.steps[cmd.Step], c.tasks[cmd.ID], result.Code)
+		}
+	}
+}
+
+// beginReceipts follows the beginning of the adoption. Farm does not take back the messages that it
+// has released until then.
+func (c *checker) beginReceipts() {
+	c.keepsReceipts = true
+	for _, step := range c.allSteps {
+		for _, task := range step.unfinished() {
+			position := slices.Index(step.group, task.namespace)
+			task.mayOvertake = step.loop == nil && position >= 0 && !c.awaitsPart(step, position)
 		}
 	}
 }
@@ -322,6 +336,7 @@ func (c *checker) stepTaskEnded(task *expectedTask) {
 	}
 	switch {
 	case task.finalState != record.Succeeded:
+		task.mayOvertake = false // after a retry, farm decides anew
 		if task.work.op == opPart {
 			step.excused[position] = true
 		}
@@ -370,12 +385,13 @@ func (c *checker) missesPart(task *expectedTask) bool {
 }
 
 // checkPartIsFirst checks a task of a plain step that has succeeded in a member. A message may run
-// before the member's part only in a farm without receipts, and only if that part is excused or
-// overdue. farm must then warn of it.
+// before the member's part only if it was released in a farm without receipts, and only if that
+// part is excused or overdue. farm must then warn of it.
 func (c *checker) checkPartIsFirst(task *expectedTask, position int) {
 	step := task.step
 	if part := step.parts[position]; part == nil || part.finalState != record.Succeeded {
-		if c.keepsReceipts || c.awaitsPart(step, position) {
+		isHeldBack := c.keepsReceipts && !task.mayOvertake
+		if isHeldBack || c.awaitsPart(step, position) {
 			c.world.fail("halo", "message %s runs in %s before the part of step %s", task.id, task.namespace, step.id)
 		}
 		step.overtaken[position] = true
