@@ -114,10 +114,11 @@ func (c *checker) followStepCommand(cmd record.Command, result record.Result) {
 }
 
 // beginReceipts follows the beginning of the adoption. Farm does not take back the messages that it
-// has released until then.
+// has released until then, and must assume that an undone step has had effects outside its group.
 func (c *checker) beginReceipts() {
 	c.keepsReceipts = true
 	for _, step := range c.allSteps {
+		step.hasLeftGroup = step.hasLeftGroup || (step.undone && step.tookBack)
 		for _, task := range step.unfinished() {
 			position := slices.Index(step.group, task.namespace)
 			task.mayOvertake = step.loop == nil && position >= 0 && !c.awaitsPart(step, position)

@@ -20,6 +20,7 @@ import (
 //
 //	AdoptingTasks    adoptTask        finished tasks, parts of steps, and their messages
 //	AdoptingLoops    adoptLoop        loops, with the changes that their markers have recorded
+//	                 adoptUndoneStep  steps and loops that were undone
 //	AdoptingChanges  adoptChanges     later changes by work without an ID, from the histories
 //	RemovingMarks                     deletes the loop markers, which the receipts replace
 
@@ -87,7 +88,11 @@ func (b *Book) adoptRecord(phase record.AdoptionPhase, id string) (cost int) {
 		if !hasChosenRoot(id) {
 			break
 		}
-		if step := b.steps.Find(id); step.IsLoop() && !step.Undone && !step.Ending {
+		switch step := b.steps.Find(id); {
+		case step.IsUndoneForGood():
+			b.adoptUndoneStep(step)
+			return len(step.Group)
+		case step.IsLoop() && !step.Undone && !step.Ending:
 			b.adoptLoop(step)
 			return len(step.Group)
 		}
@@ -237,6 +242,14 @@ func (b *Book) adoptSubtask(task *record.Task) {
 	}
 	receipt := &ledger.Receipt{Key: author, Kind: ledger.Outside, Order: task.Order, At: task.Finished, HasRun: true}
 	b.ledgerFor(ns).Adopt(receipt, &ledger.Work{Lasts: task.Link() != nil})
+}
+
+// adoptUndoneStep keeps the ID of an undone step or loop taken. No receipt shows whether its
+// messages have left the group, and their effects there would happen twice.
+func (b *Book) adoptUndoneStep(step *loops.Step) {
+	if key := b.stepKey(step); key != "" {
+		b.markEscape(key)
+	}
 }
 
 // farmImportKey is the key of the item with which a namespace imports package farm.
