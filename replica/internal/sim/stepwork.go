@@ -22,6 +22,10 @@ const (
 	opRelay = "relay"
 )
 
+// farmImportKey is the key of the item that imports package farm. A part adds it, like each real
+// cell that sends messages. The adoption learns only from it that a loop may have left its group.
+const farmImportKey = "i/farm"
+
 var nextInStep = map[string]string{opPart: opHalo, opHalo: opRelay}
 
 // outsiders has the receivers that belong to no group. "" stands for a task without a namespace.

@@ -180,6 +180,9 @@ func changeOf(op, name string, items map[string]string) record.Delta {
 		delta.Put = append(delta.Put, record.Item{Key: key, Value: []byte(name)})
 	}
 	delta.Put = append(delta.Put, record.Item{Key: "log", Value: []byte(items["log"] + name + " ")})
+	if op == opPart && items[farmImportKey] == "" {
+		delta.Put = append(delta.Put, record.Item{Key: farmImportKey, Value: []byte("farm")})
+	}
 	delta.Sort()
 	return delta
 }
