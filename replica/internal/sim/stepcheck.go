@@ -114,11 +114,16 @@ func (c *checker) followStepCommand(cmd record.Command, result record.Result) {
 }
 
 // beginReceipts follows the beginning of the adoption. Farm does not take back the messages that it
-// has released until then, and must assume that an undone step has had effects outside its group.
+// has released until then. It must assume effects outside the group for an undone step, and for a
+// loop that could send messages.
 func (c *checker) beginReceipts() {
 	c.keepsReceipts = true
+	importsFarm := func(name string) bool { return c.exists(name) && c.namespace(name).items[farmImportKey] != "" }
 	for _, step := range c.allSteps {
-		step.hasLeftGroup = step.hasLeftGroup || (step.undone && step.tookBack)
+		isUndoneForGood := step.undone && step.tookBack
+		hasRounds := step.loop != nil && step.loop.round > 0 && !step.removed
+		couldSend := hasRounds && slices.ContainsFunc(step.group, importsFarm)
+		step.hasLeftGroup = step.hasLeftGroup || isUndoneForGood || couldSend
 		for _, task := range step.unfinished() {
 			position := slices.Index(step.group, task.namespace)
 			task.mayOvertake = step.loop == nil && position >= 0 && !c.awaitsPart(step, position)
