@@ -152,7 +152,10 @@ func checkStoredStepRecords(t *testing.T, farm *dev) {
 		undo("undo of the first step", anything, "first", "trail"),
 		hasTotals("its effect", "1 1 1", "trail"),
 		prints("restored large value", "2097152", "exec", "trail0", rightBytes),
-		prints("repetition of an undone step", anything, "exec", "--id", "undone", "undone{0..2}", "total = 7"),
+		// The release has kept no trace of the messages that the undone step may have sent.
+		prints("repetition of an undone step", denied, "exec", "--id", "undone", "undone{0..2}", "total = 7"),
+		prints("its acceptance", anything, "exec", "--id", "undone", "--resume", "{}", "undone{0..2}", "total = 7"),
+		hasTotals("the values from before it", "1 1 1", "undone"),
 
 		prints("resumed step", anything, "exec", "--id", "half", "--resume", "half{1..2}", "half{0..2}", "total -= 100"),
 		hasTotals("its effect", "-9 -99 -99", "half"),
