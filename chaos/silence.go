@@ -99,7 +99,7 @@ const (
 // checkSilence starts cells on the node n and on others, and calls makeSilent, which makes n silent
 // for a while. Only the cells of n may run again and have the lost worker as a cause.
 func (h *harness) checkSilence(ctx context.Context, n *node, makeSilent func() (string, error)) (string, error) {
-	var cells []*tasks.Submitted
+	var cells, surplus []*tasks.Submitted
 	nodeOfTask := map[string]string{}
 	busyNodes := map[string]bool{}               // the IDs of the nodes that run a cell
 	for !busyNodes[n.id] || len(busyNodes) < 2 { // until cells run on n and on another node
@@ -108,17 +108,28 @@ func (h *harness) checkSilence(ctx context.Context, n *node, makeSilent func() (
 		if err != nil {
 			return "", err
 		}
-		cells = append(cells, task)
 		err = h.waitUntil(ctx, "a cell runs", func() bool {
 			info, err := task.Get(ctx)
 			if err != nil || info.State != tasks.Running {
 				return false
 			}
 			nodeOfTask[task.ID] = info.Worker
-			busyNodes[info.Worker] = true
 			return true
 		})
 		if err != nil {
+			return "", err
+		}
+		if worker := nodeOfTask[task.ID]; busyNodes[worker] {
+			surplus = append(surplus, task)
+		} else {
+			busyNodes[worker] = true
+			cells = append(cells, task)
+		}
+	}
+	// Each node keeps one cell. If n is busy, the cells can fill all other slots before n gets one.
+	// Its cell could then start nowhere else, and would continue its first attempt when n returns.
+	for _, task := range surplus {
+		if _, err := task.Cancel(ctx); err != nil {
 			return "", err
 		}
 	}
