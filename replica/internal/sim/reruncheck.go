@@ -120,9 +120,9 @@ func (c *checker) followResumedUndo(step *expectedStep, cmd *record.OpenStep) {
 	}
 }
 
-// outdateLaterParts follows the command of a loop. If the loop had ended and gains rounds, the later
-// parts in its members have seen an old result. Those of steps without messages may run again. Farm
-// would keep a part that has built on a variable, but the simulated items are no variables.
+// outdateLaterParts handles a command that adds rounds to an ended loop. The parts that have run in
+// its members since then have seen an old result, so they may run again, unless their step has
+// messages. farm also keeps a part that has built on a variable, which no simulated part does.
 func (c *checker) outdateLaterParts(step *expectedStep, rounds int) {
 	loop := step.loop
 	gainsRounds := loop.round > 0 && loop.isComplete() && !loop.agreed && rounds > loop.round
