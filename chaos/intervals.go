@@ -140,8 +140,8 @@ func (s *storeIntervalRun) survive(ctx context.Context, kill faultFunc, r *rand.
 			return err
 		}
 	}
-	// A round that is longer than the interval keeps the next round in the log. On a busy machine,
-	// each round in the log is longer than the short interval, so the fast path would never return.
+	// On a busy machine, the short interval has so few rounds that the fast path does not pay, and
+	// the loop rarely tries it.
 	if s.loop.StoreEvery == shortStoreInterval {
 		if err := s.start(ctx, endlessRounds, s.storeEvery); err != nil {
 			return err

@@ -247,6 +247,25 @@ func TestShortFastPathsBecomeRarer(t *testing.T) {
 	s.runFastPathToSuccess()
 }
 
+// Such a round would take many times as long in the log.
+func TestLongRoundsOfManyMessagesKeepTheFastPath(t *testing.T) {
+	for level, next := range map[uint64]uint64{since.FastPathRounds: 4, since.DefaultStoreIntervals: 3} {
+		s := newStoreIntervalSceneOfLevel(t, level)
+		s.mayUseFastPath = true
+		loop := intervalLoop(fastPathLoopRounds, false)
+		loop.StoreEvery = 5 * record.Second
+		s.do(loop)
+		s.wantFastPathFrom(2)
+		progress := s.progress(2)
+		progress.DirectMessages = 1000
+		s.do(progress)
+		s.reload()
+		s.wait(6 * record.Second)
+		s.endFastPath(2, record.FastPathEnd{Superstep: 1, Elapsed: 6 * record.Second})
+		s.wantFastPathFrom(next)
+	}
+}
+
 func TestOlderWorkerGetsNoOpeningTask(t *testing.T) {
 	s := newFastPathScene(t)
 	s.do(intervalLoop(9, false))

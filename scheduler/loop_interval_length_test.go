@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -53,10 +54,68 @@ func TestRoundsThatAreLongerThanTheIntervalAreOrdinary(t *testing.T) {
 		c.StoreEvery = stated
 		s.do(c)
 		for round := range uint64(4) {
-			s.runIn("c0")
+			part := s.reportIn("c0")
+			part.Duration = took
+			s.do(part)
 			s.wantLog("c0", logAfter(round)+" "+string(rune('1'+round)))
 			s.runRoundIn(took)
 		}
+	}
+}
+
+// runRoundOf runs a round whose three parts each run code for the given time. Each member also
+// sends a number of further messages, which take 5 ms each.
+func (s *storeIntervalScene) runRoundOf(part int64, messages int, took int64) {
+	s.t.Helper()
+	round := s.loop().RunningRound
+	s.wait(took)
+	for s.loop().RunningRound == round && !s.loop().Storing {
+		task := s.heads()[0]
+		report := s.run(task)
+		report.Duration = record.Second / 200
+		if task.IsPart() {
+			report.Duration = part
+			for i := range messages {
+				message := messageOf(task, task.Namespace, "more")
+				message.ID += fmt.Sprint("-", i)
+				report.Submits = append(report.Submits, message)
+			}
+		}
+		s.do(report)
+	}
+	s.runToRound(round + 1)
+}
+
+func TestOnlyTimeInCodeMakesARoundLong(t *testing.T) {
+	for name, x := range map[string]struct {
+		part, took int64
+		messages   int
+		isLong     bool
+	}{
+		"one long part":               {part: 6 * record.Second, took: 7 * record.Second, isLong: true},
+		"parts that share a slot":     {part: 2 * record.Second, took: 7 * record.Second, isLong: true},
+		"long parts, many messages":   {part: 6 * record.Second, took: 8 * record.Second, messages: 400, isLong: true},
+		"short parts, many messages":  {part: record.Second / 10, took: 8 * record.Second, messages: 400},
+		"short parts on a slow disk":  {part: record.Second / 10, took: 8 * record.Second},
+		"parts that run side by side": {part: 4 * record.Second, took: 4 * record.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newDefaultScene(t)
+			s.do(loopOf(9, false))
+			isOrdinary := func() bool { return s.state.steps.IntervalIn("c0") == nil }
+			s.runRoundOf(x.part, x.messages, x.took)
+			if isOrdinary() != x.isLong {
+				t.Errorf("the round after such an ordinary round is ordinary: %t", isOrdinary())
+			}
+			s.runRoundOf(0, 0, 0)
+			if isOrdinary() {
+				t.Fatal("no store interval has begun after a short round")
+			}
+			s.runRoundOf(x.part, x.messages, x.took)
+			if isOrdinary() != x.isLong {
+				t.Errorf("the round after such a round of a store interval is ordinary: %t", isOrdinary())
+			}
+		})
 	}
 }
 

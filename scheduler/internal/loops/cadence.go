@@ -16,8 +16,8 @@ import (
 //   - a round that repeats could repeat an effect outside the farm;
 //   - the last round has needed a store of its own, because a store interval of one round only
 //     adds the tasks of that store;
-//   - the last round was longer than the interval, because a loss would then cost that round of all
-//     members.
+//   - the code of the last round has run for longer than the interval, because a loss would then
+//     cost that round of all members.
 
 // cadence has the facts from which a loop chooses the length of its store intervals. It is zero
 // below the level DefaultStoreIntervals.
@@ -27,8 +27,9 @@ type cadence struct {
 	wastedTime    int64 // time that successive ordinary rounds have spent on storing
 	hasWarned     bool  // the user has been told about that waste
 
-	// These fields describe the tasks of the present ordinary round.
-	changedBytes                   uint64 // bytes that they have written
+	// These fields describe the tasks of the present round.
+	tasks                          int64  // their number
+	changedBytes                   uint64 // bytes that they have stored
 	totalDuration, longestDuration int64  // the sum and the maximum of their durations
 }
 
@@ -49,6 +50,9 @@ const (
 	// worstStoreRate.
 	usualStoreRate = 70 << 20
 	worstStoreRate = 10 << 20
+	// worstTaskCost is the most time that a task usually adds to its round, compared with a call on
+	// the fast path.
+	worstTaskCost = 10 * record.Second / 1000
 
 	// A loop warns of the setting that prevents its store intervals when successive rounds have
 	// spent wasteThreshold on storing. One round counts with at most maxWasteOfRound, because an
@@ -172,19 +176,20 @@ func (s *Step) objectionTo(worker *record.Worker) StoreCause {
 	return NoCause
 }
 
-// MeasureTask is called for the report of any task. In an ordinary round of a loop, it records
-// whether the task would have ended a store interval, and adds the task's changes and duration to
-// the cadence.
+// MeasureTask is called for the report of any task. It adds a task of a round to the cadence of its
+// loop. In an ordinary round, it also records whether the task would have ended a store interval.
 func (s *Store) MeasureTask(task *record.Task, report *record.Complete, chunks *blobs.ChunkStore, at record.Moment) {
 	step := s.StepOf(task)
 	if at.Level < since.DefaultStoreIntervals || step == nil {
 		return
 	}
 	interval := &step.StoreInterval
-	if !interval.isEnabled() || interval.IsOpen() || !step.Has(task.Namespace) {
+	runsNoCode := step.OpensFastPath(task) || step.IsStoreTask(task)
+	if !interval.isEnabled() || runsNoCode || !step.Has(task.Namespace) {
 		return
 	}
 	switch {
+	case interval.IsOpen(): // the rules of the open interval judge the report
 	case report.Status == record.Failure:
 		interval.catchUp.stayOrdinary(step.Round + RoundsAfterFailure)
 	// Undraftable means that the task has done, or could do, what a store interval cannot keep.
@@ -194,6 +199,7 @@ func (s *Store) MeasureTask(task *record.Task, report *record.Complete, chunks *
 		interval.wantStore(ByFiles)
 	}
 	took := min(max(report.Duration, 0), record.MaxStoreEvery)
+	interval.cadence.tasks++
 	interval.cadence.changedBytes += chunks.NewBytes(&report.Delta)
 	interval.cadence.totalDuration += took
 	interval.cadence.longestDuration = max(interval.cadence.longestDuration, took)
@@ -201,8 +207,8 @@ func (s *Store) MeasureTask(task *record.Task, report *record.Complete, chunks *
 }
 
 // measureRound is called after a successful round, before Pace.stopClock. It asks for a store if
-// the round alone is as long as the interval. Until the loop has had a store interval, it also
-// estimates the time of a store from the changed bytes.
+// the code of that round alone has run as long as the interval. Until the loop has had a store
+// interval, it also estimates the time of a store from the changed bytes.
 func (h *WorkingCopyHomes) measureRound(step *Step, at record.Moment) {
 	interval := &step.StoreInterval
 	cadence := &interval.cadence
@@ -211,14 +217,21 @@ func (h *WorkingCopyHomes) measureRound(step *Step, at record.Moment) {
 		if hasHadInterval := interval.Number != 0; !hasHadInterval {
 			interval.adaptLength(min(took, cadence.timeToStore(usualStoreRate)))
 		}
-		// The time of an ordinary round includes its storing, which a store interval would save.
-		computingTime := max(took-cadence.timeToStore(worstStoreRate), ShortestRound)
-		if computingTime >= interval.length {
+		if cadence.timeInCode(took) >= interval.length {
 			interval.Wanted = byLongRound
 		}
 		h.warnOfWaste(step, took, at)
 	}
-	cadence.changedBytes, cadence.totalDuration, cadence.longestDuration = 0, 0, 0
+	cadence.tasks, cadence.changedBytes, cadence.totalDuration, cadence.longestDuration = 0, 0, 0, 0
+}
+
+// timeInCode estimates how much of the time of the present round its code has needed. The rest went
+// into storing and into the log, which a store interval would save. If that rest counted, a round
+// that is slow only in the log would keep all further rounds there.
+func (c *cadence) timeInCode(took int64) int64 {
+	withoutLog := min(took-c.tasks*worstTaskCost, c.totalDuration)
+	inTasks := max(withoutLog, min(c.longestDuration, took))
+	return max(inTasks-c.timeToStore(worstStoreRate), ShortestRound)
 }
 
 // adaptLength fits a default interval to the duration of a store.

@@ -283,12 +283,20 @@ func (f *fastPathRun) append(b []byte) []byte {
 	b = wire.AppendUint(b, f.firstRound)
 	b = wire.AppendUint(b, f.acceptedCommands)
 	b = wire.AppendUint(b, f.lastSuperstep)
-	return record.AppendStrings(b, f.unheardWorkers)
+	b = record.AppendStrings(b, f.unheardWorkers)
+	if f.messages > 0 { // never below the level DefaultStoreIntervals
+		b = wire.AppendUint(b, f.messages)
+	}
+	return b
 }
 
 func readFastPath(r *wire.Reader) fastPathRun {
-	return fastPathRun{phase: fastPathPhase(r.Uint()), Number: r.Uint(), firstRound: r.Uint(), acceptedCommands: r.Uint(),
+	run := fastPathRun{phase: fastPathPhase(r.Uint()), Number: r.Uint(), firstRound: r.Uint(), acceptedCommands: r.Uint(),
 		lastSuperstep: r.Uint(), unheardWorkers: record.ReadStrings(r)}
+	if len(r.Rest()) > 0 {
+		run.messages = r.Uint()
+	}
+	return run
 }
 
 func (f *fastPathBackoff) append(b []byte) []byte {
@@ -339,6 +347,7 @@ func (c *cadence) append(b []byte) []byte {
 	b = wire.AppendBool(b, c.isDefault)
 	b = wire.AppendBool(b, c.hasWarned)
 	b = wire.AppendInt(b, c.wastedTime)
+	b = wire.AppendInt(b, c.tasks)
 	b = wire.AppendUint(b, c.changedBytes)
 	b = wire.AppendInt(b, c.totalDuration)
 	return wire.AppendInt(b, c.longestDuration)
@@ -347,7 +356,7 @@ func (c *cadence) append(b []byte) []byte {
 func readCadence(r *wire.Reader) cadence {
 	return cadence{
 		allowsDefault: r.Bool(), isDefault: r.Bool(), hasWarned: r.Bool(), wastedTime: r.Int(),
-		changedBytes: r.Uint(), totalDuration: r.Int(), longestDuration: r.Int(),
+		tasks: r.Int(), changedBytes: r.Uint(), totalDuration: r.Int(), longestDuration: r.Int(),
 	}
 }
 

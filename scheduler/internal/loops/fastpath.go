@@ -5,6 +5,7 @@ import (
 
 	"farm/scheduler/internal/access"
 	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // The loss of one working copy drops the whole store interval (see loss.go). So nothing within an
@@ -35,6 +36,7 @@ type fastPathRun struct {
 	Number           uint64 // no other fast-path run of the farm has it
 	firstRound       uint64 // its first round
 	acceptedCommands uint64 // how many AdvanceFastPath commands the state has accepted
+	messages         uint64 // how many it has delivered; 0 below the level DefaultStoreIntervals
 
 	// These fields describe the end of the run.
 	lastSuperstep uint64 // the last superstep that has run outside the log
@@ -184,6 +186,9 @@ func (s *Store) recordProgress(step *Step, cmd *record.AdvanceFastPath, at recor
 		interval.recordCause(NoCause) // the round was not stored, so there is no cause of a store to show
 		interval.Pace.Round = RecentPeak(interval.Pace.Round, cmd.Slowest)
 	}
+	if at.Level >= since.DefaultStoreIntervals {
+		interval.FastPath.messages += cmd.DirectMessages
+	}
 	s.counts.FastPathRounds += cmd.Round - step.Round
 	s.counts.FastPathMessages += cmd.DirectMessages
 	step.Round = cmd.Round
@@ -197,7 +202,7 @@ func (s *Store) endFastPath(step *Step, end *record.FastPathEnd, at record.Momen
 	interval.FastPath.phase = ReportingFastPath
 	interval.FastPath.lastSuperstep = end.Superstep
 	interval.FastPath.unheardWorkers = end.Unheard
-	interval.Backoff.recordRun(interval.FastPath.firstRound, step.Round)
+	interval.Backoff.recordRun(step.Round, step.fastPathHasPaid())
 	// The present round has begun on the fast path. Since must not be 0, which means unmeasured.
 	interval.Pace.Since = max(at.Now-end.Elapsed, 1)
 	step.resetRound()

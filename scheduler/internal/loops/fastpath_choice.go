@@ -24,7 +24,7 @@ import (
 // fastPathBackoff keeps the rounds of a loop in the log for a while.
 type fastPathBackoff struct {
 	untilRound uint64 // no round up to this one opens a fast-path run
-	shortRuns  uint64 // successive fast-path runs with fewer than breakEvenRounds rounds
+	shortRuns  uint64 // successive fast-path runs that have ended before they paid
 }
 
 const (
@@ -32,6 +32,9 @@ const (
 	LongCall = record.Second
 	// breakEvenRounds is the number of rounds from which a fast-path run has saved time.
 	breakEvenRounds = 3
+	// breakEvenMessages is the number of messages for each member from which even a run of one round
+	// has saved much time.
+	breakEvenMessages = 16
 	// maxBackoffDoublings limits the doublings of the rounds between two short fast-path runs.
 	maxBackoffDoublings = 8
 )
@@ -60,11 +63,17 @@ func (s *Store) backOffIfUnsuited(task *record.Task, report *record.Complete, le
 	}
 }
 
-// recordRun records that a fast-path run has ended after the rounds from first to last. After
-// a short fast-path run, the loop runs some rounds as tasks. Each further short fast-path run
-// doubles their number.
-func (f *fastPathBackoff) recordRun(first, last uint64) {
-	if last-first+1 >= breakEvenRounds {
+// fastPathHasPaid reports whether the present fast-path run has saved more tasks than it has cost.
+func (s *Step) fastPathHasPaid() bool {
+	run := &s.StoreInterval.FastPath
+	rounds := s.Round - run.firstRound + 1
+	return rounds >= breakEvenRounds || run.messages >= breakEvenMessages*uint64(len(s.Group))
+}
+
+// recordRun records that a fast-path run has ended with the round last. After a run that has not
+// paid, the loop runs some rounds as tasks. Each further such run doubles their number.
+func (f *fastPathBackoff) recordRun(last uint64, hasPaid bool) {
+	if hasPaid {
 		f.shortRuns = 0
 		return
 	}

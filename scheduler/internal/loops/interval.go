@@ -109,7 +109,7 @@ const (
 	byTurn StoreCause = 15 // other work has its turn in the slots or limits of the loop
 
 	byEffect        StoreCause = 20 // a task has an effect, such as a timer, that needs a store first
-	byLongRound     StoreCause = 21 // one round is as long as the interval
+	byLongRound     StoreCause = 21 // the code of one round runs as long as the interval
 	byRepeatedRound StoreCause = 22 // a recent round has failed, or had to be repeated
 	byEarlyWorker   StoreCause = 23 // a worker runs an earlier release
 	byOpenWorker    StoreCause = 24 // a worker has no sandbox
