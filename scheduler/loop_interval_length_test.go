@@ -63,19 +63,23 @@ func TestRoundsThatAreLongerThanTheIntervalAreOrdinary(t *testing.T) {
 	}
 }
 
-// runRoundOf runs a round whose three parts each run code for the given time. Each member also
-// sends a number of further messages, which take 5 ms each.
-func (s *storeIntervalScene) runRoundOf(part int64, messages int, took int64) {
+// roundTimes has the duration of a round, of each of its parts, and of each message.
+type roundTimes struct {
+	round, part, message int64
+	furtherMessages      int // of each part
+}
+
+func (s *storeIntervalScene) runRoundOf(times roundTimes) {
 	s.t.Helper()
 	round := s.loop().RunningRound
-	s.wait(took)
+	s.wait(times.round)
 	for s.loop().RunningRound == round && !s.loop().Storing {
 		task := s.heads()[0]
 		report := s.run(task)
-		report.Duration = record.Second / 200
+		report.Duration = times.message
 		if task.IsPart() {
-			report.Duration = part
-			for i := range messages {
+			report.Duration = times.part
+			for i := range times.furtherMessages {
 				message := messageOf(task, task.Namespace, "more")
 				message.ID += fmt.Sprint("-", i)
 				report.Submits = append(report.Submits, message)
@@ -87,31 +91,33 @@ func (s *storeIntervalScene) runRoundOf(part int64, messages int, took int64) {
 }
 
 func TestOnlyTimeInCodeMakesARoundLong(t *testing.T) {
+	const second, tenth = record.Second, record.Second / 10
 	for name, x := range map[string]struct {
-		part, took int64
-		messages   int
-		isLong     bool
+		times  roundTimes
+		slots  uint32
+		isLong bool
 	}{
-		"one long part":               {part: 6 * record.Second, took: 7 * record.Second, isLong: true},
-		"parts that share a slot":     {part: 2 * record.Second, took: 7 * record.Second, isLong: true},
-		"long parts, many messages":   {part: 6 * record.Second, took: 8 * record.Second, messages: 400, isLong: true},
-		"short parts, many messages":  {part: record.Second / 10, took: 8 * record.Second, messages: 400},
-		"short parts on a slow disk":  {part: record.Second / 10, took: 8 * record.Second},
-		"parts that run side by side": {part: 4 * record.Second, took: 4 * record.Second},
+		"long parts":                 {times: roundTimes{round: 7 * second, part: 6 * second}, slots: 3, isLong: true},
+		"long messages":              {times: roundTimes{round: 7 * second, message: 2 * second, furtherMessages: 2}, slots: 3, isLong: true},
+		"parts that share a slot":    {times: roundTimes{round: 7 * second, part: 2 * second}, slots: 1, isLong: true},
+		"such parts and a slow log":  {times: roundTimes{round: 7 * second, part: 2 * second}, slots: 3},
+		"long parts, many messages":  {times: roundTimes{round: 8 * second, part: 6 * second, furtherMessages: 70}, slots: 3, isLong: true},
+		"short parts, many messages": {times: roundTimes{round: 8 * second, message: tenth, furtherMessages: 70}, slots: 3},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newDefaultScene(t)
+			s.restartWorkerAs(func(c *record.WorkerUp) { c.Slots = x.slots })
 			s.do(loopOf(9, false))
 			isOrdinary := func() bool { return s.state.steps.IntervalIn("c0") == nil }
-			s.runRoundOf(x.part, x.messages, x.took)
+			s.runRoundOf(x.times)
 			if isOrdinary() != x.isLong {
 				t.Errorf("the round after such an ordinary round is ordinary: %t", isOrdinary())
 			}
-			s.runRoundOf(0, 0, 0)
+			s.runRoundOf(roundTimes{})
 			if isOrdinary() {
 				t.Fatal("no store interval has begun after a short round")
 			}
-			s.runRoundOf(x.part, x.messages, x.took)
+			s.runRoundOf(x.times)
 			if isOrdinary() != x.isLong {
 				t.Errorf("the round after such a round of a store interval is ordinary: %t", isOrdinary())
 			}

@@ -16,8 +16,8 @@ import (
 //   - a round that repeats could repeat an effect outside the farm;
 //   - the last round has needed a store of its own, because a store interval of one round only
 //     adds the tasks of that store;
-//   - the code of the last round has run for longer than the interval, because a loss would then
-//     cost that round of all members.
+//   - the parts and the long messages of the last round have run for longer than the interval,
+//     because a loss would then cost that round of all members.
 
 // cadence has the facts from which a loop chooses the length of its store intervals. It is zero
 // below the level DefaultStoreIntervals.
@@ -27,10 +27,17 @@ type cadence struct {
 	wastedTime    int64 // time that successive ordinary rounds have spent on storing
 	hasWarned     bool  // the user has been told about that waste
 
-	// These fields describe the tasks of the present round.
-	tasks                          int64  // their number
+	round roundMeasures
+}
+
+// roundMeasures describes the tasks of the present round.
+type roundMeasures struct {
 	changedBytes                   uint64 // bytes that they have stored
 	totalDuration, longestDuration int64  // the sum and the maximum of their durations
+	// codeDuration is totalDuration without the messages below LongCall. Such a message can take a
+	// hundred times as long in an ordinary round as on the fast path, because its task looks for
+	// the changed variables.
+	codeDuration int64
 }
 
 // These constants decide the length of a default store interval, which is at least
@@ -50,9 +57,6 @@ const (
 	// worstStoreRate.
 	usualStoreRate = 70 << 20
 	worstStoreRate = 10 << 20
-	// worstTaskCost is the most time that a task usually adds to its round, compared with a call on
-	// the fast path.
-	worstTaskCost = 10 * record.Second / 1000
 
 	// A loop warns of the setting that prevents its store intervals when successive rounds have
 	// spent wasteThreshold on storing. One round counts with at most maxWasteOfRound, because an
@@ -199,10 +203,13 @@ func (s *Store) MeasureTask(task *record.Task, report *record.Complete, chunks *
 		interval.wantStore(ByFiles)
 	}
 	took := min(max(report.Duration, 0), record.MaxStoreEvery)
-	interval.cadence.tasks++
-	interval.cadence.changedBytes += chunks.NewBytes(&report.Delta)
-	interval.cadence.totalDuration += took
-	interval.cadence.longestDuration = max(interval.cadence.longestDuration, took)
+	round := &interval.cadence.round
+	round.changedBytes += chunks.NewBytes(&report.Delta)
+	round.totalDuration += took
+	round.longestDuration = max(round.longestDuration, took)
+	if task.IsPart() || took >= LongCall {
+		round.codeDuration += took
+	}
 	s.Touch(step)
 }
 
@@ -211,27 +218,32 @@ func (s *Store) MeasureTask(task *record.Task, report *record.Complete, chunks *
 // interval, it also estimates the time of a store from the changed bytes.
 func (h *WorkingCopyHomes) measureRound(step *Step, at record.Moment) {
 	interval := &step.StoreInterval
-	cadence := &interval.cadence
+	round := &interval.cadence.round
 	if at.Level >= since.DefaultStoreIntervals && interval.isEnabled() && interval.Pace.isRunning() {
 		took := at.Now - interval.Pace.Since
 		if hasHadInterval := interval.Number != 0; !hasHadInterval {
-			interval.adaptLength(min(took, cadence.timeToStore(usualStoreRate)))
+			interval.adaptLength(min(took, round.timeToStore(usualStoreRate)))
 		}
-		if cadence.timeInCode(took) >= interval.length {
+		// The rest of the round's time went into the log and into storing, which a store interval
+		// would save. If it counted, a round that is slow only in the log would keep the loop there.
+		inCode := min(took, max(round.longestDuration, round.codeDuration/h.parallelism(step)))
+		if max(inCode-round.timeToStore(worstStoreRate), ShortestRound) >= interval.length {
 			interval.Wanted = byLongRound
 		}
 		h.warnOfWaste(step, took, at)
 	}
-	cadence.tasks, cadence.changedBytes, cadence.totalDuration, cadence.longestDuration = 0, 0, 0, 0
+	*round = roundMeasures{}
 }
 
-// timeInCode estimates how much of the time of the present round its code has needed. The rest went
-// into storing and into the log, which a store interval would save. If that rest counted, a round
-// that is slow only in the log would keep all further rounds there.
-func (c *cadence) timeInCode(took int64) int64 {
-	withoutLog := min(took-c.tasks*worstTaskCost, c.totalDuration)
-	inTasks := max(withoutLog, min(c.longestDuration, took))
-	return max(inTasks-c.timeToStore(worstStoreRate), ShortestRound)
+// parallelism returns the number of a loop's tasks that can run at once, and at least 1.
+func (h *WorkingCopyHomes) parallelism(step *Step) int64 {
+	slots := 0
+	for _, worker := range h.workers.All() {
+		if step.couldUse(worker) {
+			slots += int(worker.Slots)
+		}
+	}
+	return int64(max(min(slots, len(step.Group)), 1))
 }
 
 // adaptLength fits a default interval to the duration of a store.
@@ -243,8 +255,8 @@ func (si *storeIntervals) adaptLength(storeDuration int64) {
 }
 
 // timeToStore returns the time that it takes to store the changes of the present round.
-func (c *cadence) timeToStore(bytesPerSecond uint64) int64 {
-	milliseconds := int64(c.changedBytes * 1000 / bytesPerSecond)
+func (r *roundMeasures) timeToStore(bytesPerSecond uint64) int64 {
+	milliseconds := int64(r.changedBytes * 1000 / bytesPerSecond)
 	return milliseconds * (record.Second / 1000)
 }
 
@@ -260,14 +272,8 @@ func (h *WorkingCopyHomes) warnOfWaste(step *Step, took int64, at record.Moment)
 		return
 	}
 	// Estimate how long the round would take without storing.
-	slots := 0
-	for _, worker := range h.workers.All() {
-		if step.couldUse(worker) {
-			slots += int(worker.Slots)
-		}
-	}
-	parallel := int64(max(min(slots, len(step.Group)), 1))
-	computing := max(cadence.longestDuration, cadence.totalDuration/parallel) - cadence.timeToStore(usualStoreRate)
+	round := &cadence.round
+	computing := max(round.longestDuration, round.totalDuration/h.parallelism(step)) - round.timeToStore(usualStoreRate)
 	// A round that computes for at least half of its time wastes nothing worth a notice.
 	if 2*computing >= took {
 		cadence.wastedTime = 0

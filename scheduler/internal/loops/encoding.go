@@ -347,16 +347,16 @@ func (c *cadence) append(b []byte) []byte {
 	b = wire.AppendBool(b, c.isDefault)
 	b = wire.AppendBool(b, c.hasWarned)
 	b = wire.AppendInt(b, c.wastedTime)
-	b = wire.AppendInt(b, c.tasks)
-	b = wire.AppendUint(b, c.changedBytes)
-	b = wire.AppendInt(b, c.totalDuration)
-	return wire.AppendInt(b, c.longestDuration)
+	b = wire.AppendUint(b, c.round.changedBytes)
+	b = wire.AppendInt(b, c.round.totalDuration)
+	b = wire.AppendInt(b, c.round.longestDuration)
+	return wire.AppendInt(b, c.round.codeDuration)
 }
 
 func readCadence(r *wire.Reader) cadence {
 	return cadence{
 		allowsDefault: r.Bool(), isDefault: r.Bool(), hasWarned: r.Bool(), wastedTime: r.Int(),
-		tasks: r.Int(), changedBytes: r.Uint(), totalDuration: r.Int(), longestDuration: r.Int(),
+		round: roundMeasures{changedBytes: r.Uint(), totalDuration: r.Int(), longestDuration: r.Int(), codeDuration: r.Int()},
 	}
 }
 

@@ -99,7 +99,7 @@ func (s *Store) EndDiscard(step *Step, suffix, level uint64) {
 	// interval. A loop that catches up without a loss is exempt, because an ordinary round could
 	// fail halfway, with the changes of only some members committed.
 	interval.hasSuccessfulRound = step.isCatchingUp() && interval.lossesInRow == 0
-	interval.Pace.Since = 0
+	interval.Pace.Since, interval.cadence.round = 0, roundMeasures{}
 	interval.Enter(Closed)
 	s.RollBackHistory(step, step.Done, level)
 	// The stored round is the present one again, and has all its parts.
