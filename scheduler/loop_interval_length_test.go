@@ -98,7 +98,7 @@ func TestOnlyTimeInCodeMakesARoundLong(t *testing.T) {
 		isLong bool
 	}{
 		"long parts":                 {times: roundTimes{round: 7 * second, part: 6 * second}, slots: 3, isLong: true},
-		"long messages":              {times: roundTimes{round: 7 * second, message: 2 * second, furtherMessages: 2}, slots: 3, isLong: true},
+		"a chain of long messages":   {times: roundTimes{round: 7 * second, message: 2 * second}, slots: 3, isLong: true},
 		"parts that share a slot":    {times: roundTimes{round: 7 * second, part: 2 * second}, slots: 1, isLong: true},
 		"such parts and a slow log":  {times: roundTimes{round: 7 * second, part: 2 * second}, slots: 3},
 		"long parts, many messages":  {times: roundTimes{round: 8 * second, part: 6 * second, furtherMessages: 70}, slots: 3, isLong: true},

@@ -34,10 +34,9 @@ type cadence struct {
 type roundMeasures struct {
 	changedBytes                   uint64 // bytes that they have stored
 	totalDuration, longestDuration int64  // the sum and the maximum of their durations
-	// codeDuration is totalDuration without the messages below LongCall. Such a message can take a
-	// hundred times as long in an ordinary round as on the fast path, because its task looks for
-	// the changed variables.
-	codeDuration int64
+	// These sums leave out the messages below LongCall. Such a message can take a hundred times as
+	// long in an ordinary round as on the fast path, because its task looks for changed variables.
+	partsDuration, longMessagesDuration int64
 }
 
 // These constants decide the length of a default store interval, which is at least
@@ -207,8 +206,10 @@ func (s *Store) MeasureTask(task *record.Task, report *record.Complete, chunks *
 	round.changedBytes += chunks.NewBytes(&report.Delta)
 	round.totalDuration += took
 	round.longestDuration = max(round.longestDuration, took)
-	if task.IsPart() || took >= LongCall {
-		round.codeDuration += took
+	if task.IsPart() {
+		round.partsDuration += took
+	} else if took >= LongCall {
+		round.longMessagesDuration += took
 	}
 	s.Touch(step)
 }
@@ -224,15 +225,21 @@ func (h *WorkingCopyHomes) measureRound(step *Step, at record.Moment) {
 		if hasHadInterval := interval.Number != 0; !hasHadInterval {
 			interval.adaptLength(min(took, round.timeToStore(usualStoreRate)))
 		}
-		// The rest of the round's time went into the log and into storing, which a store interval
-		// would save. If it counted, a round that is slow only in the log would keep the loop there.
-		inCode := min(took, max(round.longestDuration, round.codeDuration/h.parallelism(step)))
-		if max(inCode-round.timeToStore(worstStoreRate), ShortestRound) >= interval.length {
+		if round.timeInCode(took, h.parallelism(step)) >= interval.length {
 			interval.Wanted = byLongRound
 		}
 		h.warnOfWaste(step, took, at)
 	}
 	*round = roundMeasures{}
+}
+
+// timeInCode estimates how much of a round's time its code has needed. The rest went into the log
+// and into storing, which a store interval would save. If that rest counted, a round that is slow
+// only in the log would keep the loop there.
+func (r *roundMeasures) timeInCode(took, parallelism int64) int64 {
+	// Parts run side by side, but messages can form a chain.
+	inTasks := max(r.longestDuration, r.partsDuration/parallelism+r.longMessagesDuration)
+	return max(min(inTasks, took)-r.timeToStore(worstStoreRate), ShortestRound)
 }
 
 // parallelism returns the number of a loop's tasks that can run at once, and at least 1.

@@ -350,13 +350,17 @@ func (c *cadence) append(b []byte) []byte {
 	b = wire.AppendUint(b, c.round.changedBytes)
 	b = wire.AppendInt(b, c.round.totalDuration)
 	b = wire.AppendInt(b, c.round.longestDuration)
-	return wire.AppendInt(b, c.round.codeDuration)
+	b = wire.AppendInt(b, c.round.partsDuration)
+	return wire.AppendInt(b, c.round.longMessagesDuration)
 }
 
 func readCadence(r *wire.Reader) cadence {
 	return cadence{
 		allowsDefault: r.Bool(), isDefault: r.Bool(), hasWarned: r.Bool(), wastedTime: r.Int(),
-		round: roundMeasures{changedBytes: r.Uint(), totalDuration: r.Int(), longestDuration: r.Int(), codeDuration: r.Int()},
+		round: roundMeasures{
+			changedBytes: r.Uint(), totalDuration: r.Int(), longestDuration: r.Int(),
+			partsDuration: r.Int(), longMessagesDuration: r.Int(),
+		},
 	}
 }
 
