@@ -54,10 +54,15 @@ func (t *Tracker) recordReport(a *Attempt, r Report) {
 	a.State = Reported
 	a.report = r
 	a.sequence = t.nextSequence()
+	isHandler := a.Work.GetHandler() != ""
 	// The report of a handler must not wait: if a later handler ends the process, the leader blames
 	// the first attempts without a report.
-	a.urgent = r.Ending != api.Ending_SUCCESS || r.Removes || a.Work.GetHandler() != ""
-	a.Assign, a.Work, a.JobSpec = nil, nil, nil
+	a.urgent = r.Ending != api.Ending_SUCCESS || r.Removes || isHandler
+	// This frees the code and the input. A handler keeps them, because it or its goroutines can
+	// outlive the report, and they read the assignment without the lock.
+	if !isHandler {
+		a.Assign, a.Work, a.JobSpec = nil, nil, nil
+	}
 	t.endCheckpointCalls(a)
 	if ns != nil {
 		ns.running = nil
