@@ -82,7 +82,7 @@ type liveAttempt struct {
 	submits      []*api.Submit // tasks that the handler has submitted
 	submitBytes  int           // size of submits in bytes
 	tx           *Tx           // nil before the first call of Attempt.Tx
-	isReported   bool          // the attempt has been reported, so it can submit nothing more
+	isOver       bool          // the attempt has ended, so it can submit and write nothing more
 }
 
 // newAttempt returns the Attempt for the handler of a new attempt.
@@ -149,7 +149,7 @@ func (a *Attempt) Submit(t Task) (id string, err error) {
 	}
 	size := proto.Size(msg)
 	switch {
-	case live.isReported:
+	case live.isOver:
 		return "", fmt.Errorf("submit %s: %w: the attempt is over", t.ID, ErrClosed)
 	case !hasDerivedID && !names.ID.Valid(t.ID):
 		return "", fmt.Errorf("submit: %w: %w", ErrInvalid, names.ID.Check("task ID", t.ID))
@@ -212,12 +212,14 @@ func (a *Attempt) Result(ctx context.Context, id string, v any) error {
 	return info.Decode(v)
 }
 
-// takeSubmits returns the submitted tasks. After it, the attempt can submit nothing more.
-func (l *liveAttempt) takeSubmits() []*api.Submit {
+// end ends the attempt and its transaction for the code that still uses them.
+func (l *liveAttempt) end() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.isReported = true
-	return l.submits
+	l.isOver = true
+	if l.tx != nil {
+		l.tx.end()
+	}
 }
 
 // Log prints a line to the output of the task, with the format of fmt.Printf. Those who watch the

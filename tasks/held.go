@@ -20,10 +20,10 @@ func (c *Client) refuseIfHeld(ctx context.Context, namespace string) error {
 		return nil
 	}
 	live.mu.Lock()
-	isReported := live.isReported
+	isOver := live.isOver
 	live.mu.Unlock()
 	// The attempt has ended, runs OnLastFailure, or belongs to another farm.
-	if isReported || live.inLastFailure.Load() || c.conn.Cluster() != live.client.conn.Cluster() {
+	if isOver || live.inLastFailure.Load() || c.conn.Cluster() != live.client.conn.Cluster() {
 		return nil
 	}
 	return fmt.Errorf("%w: task %s holds namespace %s after a conflict, so this call would wait for its own handler: "+

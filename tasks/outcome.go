@@ -93,7 +93,7 @@ func stackLines(stack string) []string {
 	return frames
 }
 
-// report returns the report on the end of an attempt.
+// report returns the report on an attempt, after liveAttempt.end.
 func (o outcome) report(a *assignment) *api.Complete {
 	live := a.public.live
 	live.mu.Lock()
@@ -101,9 +101,9 @@ func (o outcome) report(a *assignment) *api.Complete {
 	if end := bytes.LastIndexByte(out.Stdout, '\n'); live.truncated && end >= 0 {
 		out.Stdout = out.Stdout[:end+1] // keep only whole lines
 	}
+	submits := live.submits
 	live.mu.Unlock()
 	report := &api.Complete{Task: a.Task, Attempt: a.Number, Took: int64(a.elapsed()), Outcome: out}
-	submits := live.takeSubmits()
 	switch {
 	case o.err == nil:
 		out.Value, out.Type = o.value, o.resultType
@@ -125,7 +125,7 @@ func (o outcome) report(a *assignment) *api.Complete {
 		out.Error = failure
 		report.Ending, report.Cause = o.ending(a), text.Clip(failure.Kind+": "+failure.Message, maxCause)
 	}
-	// A handler that has not returned may still use its transaction.
+	// A handler that has not returned may be stuck in a call of its transaction.
 	if o.abandonedAfter == 0 {
 		live.addTxToReport(report)
 	}

@@ -2,6 +2,7 @@ package tasks
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"slices"
 	"time"
@@ -114,11 +115,23 @@ func (r *runner) execute(rt *routine, a *assignment) {
 // runLastFailure calls the function from OnLastFailure if the attempt has failed and farm will
 // not retry the task.
 func (r *runner) runLastFailure(a *assignment, out outcome) {
-	fn := a.handler.lastFailure
-	if fn == nil || out.err == nil || a.lacksInput || !r.settleFinalFailure(a, out) {
-		return
+	if out.err != nil && a.hasLastFailure() && r.settleFinalFailure(a, out) {
+		r.callLastFailure(a.ctx, a, a.input, out.err)
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(a.ctx), r.options.Grace)
+}
+
+// hasLastFailure reports whether the attempt has a function from OnLastFailure, and an input for it.
+func (a *assignment) hasLastFailure() bool { return a.handler.lastFailure != nil && !a.lacksInput }
+
+// isWithdrawn reports whether the farm wants no failure of the attempt. The caller must hold the
+// lock.
+func (a *assignment) isWithdrawn() bool {
+	return a.State == attempts.Removed || errors.Is(a.cause, ErrCancelled) || errors.Is(a.cause, ErrDraining) || errors.Is(a.cause, ErrLost)
+}
+
+// callLastFailure calls the function from OnLastFailure with the values of ctx, and limits its time.
+func (r *runner) callLastFailure(ctx context.Context, a *assignment, input json.RawMessage, err error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.options.Grace)
 	defer cancel()
 	defer func() {
 		if p := recover(); p != nil {
@@ -126,7 +139,7 @@ func (r *runner) runLastFailure(a *assignment, out outcome) {
 		}
 	}()
 	a.public.live.inLastFailure.Store(true) // from now on the attempt cannot submit or write
-	fn(ctx, a.input, out.err)
+	a.handler.lastFailure(ctx, input, err)
 }
 
 // settledFailure is a failure that the function from OnLastFailure has got.
@@ -140,12 +153,11 @@ type settledFailure struct {
 func (r *runner) settleFinalFailure(a *assignment, out outcome) bool {
 	r.agent.Lock()
 	defer r.agent.Unlock()
-	isWithdrawn := a.State == attempts.Removed || errors.Is(a.cause, ErrCancelled) || errors.Is(a.cause, ErrDraining) || errors.Is(a.cause, ErrLost)
 	switch {
-	case isWithdrawn || out.snoozed() != nil:
+	case a.isWithdrawn() || out.snoozed() != nil:
 		return false
-	case a.detached: // the worker has already reported a failure, after which a retry is possible
-		return a.public.Last
+	case a.detached: // runner.detach has dealt with the failure
+		return false
 	case !a.public.Last && out.ending(a) != api.Ending_PERMANENT: // a retry follows
 		return false
 	}

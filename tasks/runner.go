@@ -137,7 +137,7 @@ func (a *assignment) Start(*attempts.Attempt) {
 	if a.handler == nil {
 		a.handler = unknownHandler
 	}
-	a.input = a.Work.GetInput()
+	a.input, a.lacksInput = a.Work.GetInput(), len(a.Assign.Feeds) > 0
 	timeout := time.Duration(a.Assign.Timeout)
 	if timeout <= 0 {
 		timeout = r.options.Timeout
@@ -178,6 +178,11 @@ func (r *runner) detach(a *assignment) {
 	a.detached = true
 	a.release = r.agent.Retain(a.Attempt) // keeps the attempt's resources booked
 	r.log.Warn("a handler has not returned in time; it occupies its slot until it returns", "task", a.Task, "attempt", a.Number, "handler", a.public.Handler, "cause", a.cause)
+	// The handler may never return, so the function from OnLastFailure cannot wait for it.
+	isLastFailure := a.public.Last && a.final == nil && !a.isWithdrawn() && !errors.Is(a.cause, errExpired)
+	if isLastFailure && a.hasLastFailure() {
+		go r.callLastFailure(a.ctx, a, a.input, a.cause)
+	}
 	r.finish(a, outcome{err: a.cause, abandonedAfter: r.options.Grace})
 	r.agent.Withhold(1) // one slot less for new attempts
 	r.agent.Dispatch()
@@ -190,7 +195,7 @@ func (r *runner) handlerEnded(rt *routine, a *assignment, out outcome) (next *as
 	defer r.agent.Unlock()
 	a.ctx.end(context.Canceled)
 	rt.attempt, a.routine = nil, nil
-	a.ctx, a.input = nil, nil // frees their memory
+	a.ctx, a.input = nil, nil
 	if a.detached {
 		r.log.Info("a late handler has returned; its slot is free", "task", a.Task, "attempt", a.Number)
 		a.release()
@@ -210,6 +215,7 @@ func (r *runner) handlerEnded(rt *routine, a *assignment, out outcome) (next *as
 
 // finish reports the end of an attempt, or returns it to the farm. The caller must hold the lock.
 func (r *runner) finish(a *assignment, out outcome) {
+	a.public.live.end()
 	switch {
 	case a.State != attempts.Running: // the farm expects no report
 		r.agent.Finish(a.Attempt, attempts.Report{})

@@ -36,7 +36,9 @@ func (a *assignment) readProducts() error {
 		return nil
 	}
 	input, err := a.convertProducts()
+	a.runner.agent.Lock() // runner.detach reads these fields
 	a.input, a.lacksInput = input, err != nil
+	a.runner.agent.Unlock()
 	if _, isFinal := errors.AsType[mapjob.InputError](err); isFinal {
 		return DoNotRetry(err)
 	}

@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"farm/internal/api"
@@ -32,16 +33,23 @@ type Tx struct {
 	readOnly bool
 	attempt  *liveAttempt // nil in the transaction of a client
 
-	mu       sync.Mutex
+	// A worker uses these fields with its agent's lock held, so they must not need mu.
+	lifetime context.Context
+	end      context.CancelFunc // ends lifetime: running reads stop, and later calls fail
+	failed   atomic.Bool        // the attempt has failed for good, whatever its later reads find
+
+	mu       sync.Mutex // a read holds it while it waits for the farm
 	snapshot *snapshot
 	sets     map[variableName]*api.SetKey // the removal of a namespace has the empty key
 	setBytes int
-	closed   bool
-	failed   bool // the attempt has failed for good, whatever its later reads find
 }
 
+var errTxOver = fmt.Errorf("%w: the transaction is over", ErrClosed)
+
 func newTx(ctx context.Context, c *Client) *Tx {
-	return &Tx{ctx: ctx, snapshot: newSnapshot(c, false /* stale */), sets: map[variableName]*api.SetKey{}}
+	tx := &Tx{ctx: ctx, snapshot: newSnapshot(c, false /* stale */), sets: map[variableName]*api.SetKey{}}
+	tx.lifetime, tx.end = context.WithCancel(context.Background())
+	return tx
 }
 
 // Update calls fn, and commits its writes if no namespace that it has used has changed meanwhile.
@@ -152,25 +160,34 @@ func (c *Client) commit(ctx context.Context, id string, access *api.Access) erro
 
 // close ends the transaction. outdated reports whether a read has failed because of a change.
 func (tx *Tx) close() (access *api.Access, outdated bool) {
+	tx.end()
 	tx.mu.Lock()
 	defer tx.mu.Unlock()
-	tx.closed = true
-	return &api.Access{Reads: tx.snapshot.reads(), Sets: slices.Collect(maps.Values(tx.sets))}, tx.snapshot.outdated.Load() && !tx.failed
+	return &api.Access{Reads: tx.snapshot.reads(), Sets: slices.Collect(maps.Values(tx.sets))}, tx.snapshot.outdated.Load() && !tx.failed.Load()
 }
 
 // do calls fn with mu held, if the transaction can be used.
 func (tx *Tx) do(fn func() error) error {
 	tx.mu.Lock()
 	defer tx.mu.Unlock()
-	if tx.closed {
-		return fmt.Errorf("%w: the transaction is over", ErrClosed)
+	if tx.lifetime.Err() != nil {
+		return errTxOver
 	}
 	return fn()
 }
 
+// read is like do for a function that may wait for the farm. Its context ends with the transaction.
+func (tx *Tx) read(ctx context.Context, fn func(context.Context) error) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	stop := context.AfterFunc(tx.lifetime, func() { cancel(errTxOver) })
+	defer stop()
+	return tx.do(func() error { return fn(ctx) })
+}
+
 // Load reads a variable of several namespaces with one request, so that Get needs none for them.
 func (tx *Tx) Load(key string, namespaces ...string) error {
-	return tx.do(func() error { return tx.snapshot.load(tx.ctx, key, namespaces) })
+	return tx.read(tx.ctx, func(ctx context.Context) error { return tx.snapshot.load(ctx, key, namespaces) })
 }
 
 // Index returns a log index at which all reads so far were current, or 0 before the first read.
@@ -197,7 +214,7 @@ func (n TxNamespace) Get(key string, v any) error { return n.get(n.tx.ctx, key, 
 
 func (n TxNamespace) get(ctx context.Context, key string, v any, mode gotypes.Mode) error {
 	tx := n.tx
-	return tx.do(func() error {
+	return tx.read(ctx, func(ctx context.Context) error {
 		switch q := tx.sets[variableName{n.name, key}]; {
 		case q.GetUnit(): // the transaction has set the variable, in farm's own encoding
 			return decode(q.Json, nil, v, mode)
@@ -302,14 +319,16 @@ func setBytes(q *api.SetKey) int { return len(q.GetNamespace()) + len(q.GetKey()
 func (a *Attempt) Tx(ctx context.Context) *Tx {
 	live := a.live
 	if live == nil {
-		live = &liveAttempt{isReported: true}
+		live = &liveAttempt{isOver: true}
 	}
 	live.mu.Lock()
 	defer live.mu.Unlock()
 	if live.tx == nil {
 		live.tx = newTx(ctx, live.client)
 		live.tx.attempt = live
-		live.tx.closed = live.isReported
+		if live.isOver {
+			live.tx.end()
+		}
 		live.tx.snapshot.task = a.Task
 		// A repeated attempt may hold its namespaces, and asks the node to keep the versions that
 		// it reads.
@@ -323,10 +342,9 @@ func (a *Attempt) Tx(ctx context.Context) *Tx {
 // was outdated, because the handler then runs again.
 func (l *liveAttempt) settleFailure() bool {
 	tx := l.attempt.Tx(context.Background())
-	tx.mu.Lock()
-	defer tx.mu.Unlock()
-	tx.failed = !tx.snapshot.outdated.Load()
-	return tx.failed
+	hasFailed := !tx.snapshot.outdated.Load()
+	tx.failed.Store(hasFailed)
+	return hasFailed
 }
 
 // refuseIfFailing returns ErrInvalid for an action of the function from OnLastFailure. It also logs
