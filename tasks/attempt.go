@@ -222,6 +222,12 @@ func (l *liveAttempt) end() {
 	}
 }
 
+func (l *liveAttempt) hasEnded() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.isOver
+}
+
 // Log prints a line to the output of the task, with the format of fmt.Printf. Those who watch the
 // task see the line at once. farm also keeps the first 64 KiB of the output with the task.
 func (a *Attempt) Log(format string, args ...any) {

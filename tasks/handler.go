@@ -65,11 +65,12 @@ func StuckAfter(d time.Duration) HandlerOption { return func(h *handler) { h.max
 // true.
 //
 // The worker calls fn before it reports the failure. If it gives up a handler that ignores the end
-// of its context, it does both at once, and Attempt.Tx is closed. Like a handler, fn can run more
-// than once for a task. It does not run if the task was cancelled or expired, if its result is too
-// large, or if its worker was lost. Nor does it run for an attempt that farm repeats because its
-// transaction has met a conflict. For an action that must happen in each case, submit a task with
-// After and AfterWhen: AllFinished.
+// of its context, it does both at once, and Attempt.Submit and Attempt.Tx give ErrClosed.
+//
+// Like a handler, fn can run more than once for a task. It does not run if the task was cancelled
+// or expired, if its result is too large, or if its worker was lost. Nor does it run for an attempt
+// that farm repeats because its transaction has met a conflict. For an action that must happen in
+// each case, submit a task with After and AfterWhen: AllFinished.
 func OnLastFailure(fn func(ctx context.Context, input json.RawMessage, err error)) HandlerOption {
 	return func(h *handler) { h.lastFailure = fn }
 }

@@ -19,11 +19,8 @@ func (c *Client) refuseIfHeld(ctx context.Context, namespace string) error {
 	if live == nil || !slices.Contains(live.tracked.Assign.Holds, namespace) {
 		return nil
 	}
-	live.mu.Lock()
-	isOver := live.isOver
-	live.mu.Unlock()
 	// The attempt has ended, runs OnLastFailure, or belongs to another farm.
-	if isOver || live.inLastFailure.Load() || c.conn.Cluster() != live.client.conn.Cluster() {
+	if live.hasEnded() || live.inLastFailure.Load() || c.conn.Cluster() != live.client.conn.Cluster() {
 		return nil
 	}
 	return fmt.Errorf("%w: task %s holds namespace %s after a conflict, so this call would wait for its own handler: "+

@@ -2,13 +2,8 @@ package tasks
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"slices"
 	"time"
-
-	"farm/internal/agent/attempts"
-	"farm/internal/api"
 )
 
 // This file manages the goroutines on which a runner calls its handlers, and their deadlines. An
@@ -110,62 +105,6 @@ func (r *runner) execute(rt *routine, a *assignment) {
 		r.runLastFailure(a, result)
 		a = r.handlerEnded(rt, a, result)
 	}
-}
-
-// runLastFailure calls the function from OnLastFailure if the attempt has failed and farm will
-// not retry the task.
-func (r *runner) runLastFailure(a *assignment, out outcome) {
-	if out.err != nil && a.hasLastFailure() && r.settleFinalFailure(a, out) {
-		r.callLastFailure(a.ctx, a, a.input, out.err)
-	}
-}
-
-// hasLastFailure reports whether the attempt has a function from OnLastFailure, and an input for it.
-func (a *assignment) hasLastFailure() bool { return a.handler.lastFailure != nil && !a.lacksInput }
-
-// isWithdrawn reports whether the farm wants no failure of the attempt. The caller must hold the
-// lock.
-func (a *assignment) isWithdrawn() bool {
-	return a.State == attempts.Removed || errors.Is(a.cause, ErrCancelled) || errors.Is(a.cause, ErrDraining) || errors.Is(a.cause, ErrLost)
-}
-
-// callLastFailure calls the function from OnLastFailure with the values of ctx, and limits its time.
-func (r *runner) callLastFailure(ctx context.Context, a *assignment, input json.RawMessage, err error) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.options.Grace)
-	defer cancel()
-	defer func() {
-		if p := recover(); p != nil {
-			r.warnings.Error("a function of OnLastFailure panicked", "task", a.Task, "handler", a.public.Handler, "panic", p)
-		}
-	}()
-	a.public.live.inLastFailure.Store(true) // from now on the attempt cannot submit or write
-	a.handler.lastFailure(ctx, input, err)
-}
-
-// settledFailure is a failure that the function from OnLastFailure has got.
-type settledFailure struct {
-	outcome
-	cause error // assignment.cause at that time
-}
-
-// settleFinalFailure reports whether the task fails for good with this outcome. If so, the outcome
-// is settled: no later conflict, drain or cancellation changes it.
-func (r *runner) settleFinalFailure(a *assignment, out outcome) bool {
-	r.agent.Lock()
-	defer r.agent.Unlock()
-	switch {
-	case a.isWithdrawn() || out.snoozed() != nil:
-		return false
-	case a.detached: // runner.detach has dealt with the failure
-		return false
-	case !a.public.Last && out.ending(a) != api.Ending_PERMANENT: // a retry follows
-		return false
-	}
-	if !a.public.live.settleFailure() { // an outdated read lets the handler run again
-		return false
-	}
-	a.final = &settledFailure{out, a.cause}
-	return true
 }
 
 // makeIdle makes a goroutine idle. The caller must hold the lock.

@@ -46,6 +46,8 @@ type runner struct {
 	idleRoutines  []*routine // idle ones among them; the last one works first
 	askingRoutine *routine   // the one that is in handlerEnded, if any; it works before the idle ones
 	closed        bool       // goroutines end as soon as they are idle
+	// lastFailures has the contexts of the calls that startLastFailure has begun.
+	lastFailures []context.Context
 }
 
 // assignment is an attempt for which a handler was called.
@@ -180,10 +182,10 @@ func (r *runner) detach(a *assignment) {
 	r.log.Warn("a handler has not returned in time; it occupies its slot until it returns", "task", a.Task, "attempt", a.Number, "handler", a.public.Handler, "cause", a.cause)
 	// The handler may never return, so the function from OnLastFailure cannot wait for it.
 	isLastFailure := a.public.Last && a.final == nil && !a.isWithdrawn() && !errors.Is(a.cause, errExpired)
-	if isLastFailure && a.hasLastFailure() {
-		go r.callLastFailure(a.ctx, a, a.input, a.cause)
-	}
 	r.finish(a, outcome{err: a.cause, abandonedAfter: r.options.Grace})
+	if isLastFailure && a.hasLastFailure() {
+		r.startLastFailure(a)
+	}
 	r.agent.Withhold(1) // one slot less for new attempts
 	r.agent.Dispatch()
 }

@@ -185,6 +185,7 @@ func (c *Client) Serve(ctx context.Context, m *Mux, o WorkerOptions) error {
 	remove := timeskip.Add(r.id, r) // lets package taskstest move the clock of this worker
 	defer remove()
 	err := r.agent.Run(ctx)
+	r.awaitLastFailures()
 	stopped := leaderstream.Stopped(err) // Client.StopWorker has ended the worker
 	if err != nil && !stopped {
 		return fmt.Errorf("serve: %w", fatalError(err))

@@ -350,7 +350,8 @@ func (l *liveAttempt) settleFailure() bool {
 // refuseIfFailing returns ErrInvalid for an action of the function from OnLastFailure. It also logs
 // the reason, because that function cannot return an error. l can be nil.
 func (l *liveAttempt) refuseIfFailing(action string) error {
-	if l == nil || !l.inLastFailure.Load() {
+	// After the end of the attempt, the caller can also be a late handler, which gets ErrClosed.
+	if l == nil || !l.inLastFailure.Load() || l.hasEnded() {
 		return nil
 	}
 	reason := "OnLastFailure cannot " + action + " with its attempt, because a failed task changes nothing: use a Client"

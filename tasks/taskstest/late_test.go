@@ -4,13 +4,22 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"farm/internal/testutil/faketime"
 	"farm/tasks"
 	"farm/tasks/taskstest"
 )
+
+// release lets hung handlers return, and waits for that. Otherwise their worker would end with
+// ErrStuck.
+func release(hung chan<- struct{}) {
+	close(hung)
+	synctest.Wait()
+}
 
 // A goroutine can outlive its handler, and a handler can outlive its attempt.
 func TestAttemptIsClosedAfterItsEnd(t *testing.T) {
@@ -26,7 +35,7 @@ func TestAttemptIsClosedAfterItsEnd(t *testing.T) {
 			faketime.Test(t, func(t *testing.T) {
 				f := taskstest.New(t)
 				contexts, testEnded := make(chan context.Context, 1), make(chan struct{})
-				defer close(testEnded)
+				defer release(testEnded)
 				mux := tasks.NewMux()
 				handler := tasks.Declare[int, int]("h", x.task)
 				handler.Handle(mux, func(ctx context.Context, _ int) (int, error) {
@@ -36,7 +45,7 @@ func TestAttemptIsClosedAfterItsEnd(t *testing.T) {
 						<-testEnded
 					}
 					return 0, nil
-				})
+				}, tasks.OnLastFailure(func(context.Context, json.RawMessage, error) {}))
 				f.Serve(mux, tasks.WorkerOptions{})
 				if _, err := f.Client().Submit(t.Context(), handler.Task(0)); err != nil {
 					t.Fatal(err)
@@ -80,13 +89,14 @@ func TestLastFailureRunsOnceForALateHandler(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			faketime.Test(t, func(t *testing.T) {
 				f := taskstest.New(t)
-				failures := make(chan error, 9)
+				failures, testEnded := make(chan error, 9), make(chan struct{})
+				defer release(testEnded)
 				mux := tasks.NewMux()
 				handler := tasks.Declare[int, int]("h", x.task)
 				handler.Handle(mux, func(ctx context.Context, _ int) (int, error) {
 					select {
 					case <-time.After(x.takes):
-					case <-t.Context().Done():
+					case <-testEnded:
 					}
 					return 0, context.Cause(ctx)
 				}, tasks.OnLastFailure(func(_ context.Context, input json.RawMessage, err error) {
@@ -106,6 +116,35 @@ func TestLastFailureRunsOnceForALateHandler(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestServeWaitsForTheLastFailureOfALateHandler(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
+		f := taskstest.New(t)
+		began := make(chan struct{})
+		var hasAlerted atomic.Bool
+		mux := tasks.NewMux()
+		handler := tasks.Declare[int, int]("h", tasks.Task{Timeout: time.Second})
+		handler.Handle(mux, func(context.Context, int) (int, error) {
+			<-t.Context().Done()
+			return 0, nil
+		}, tasks.OnLastFailure(func(context.Context, json.RawMessage, error) {
+			close(began)
+			time.Sleep(3 * time.Second)
+			hasAlerted.Store(true)
+		}))
+		ctx, stopWorker := context.WithCancel(t.Context())
+		go func() {
+			<-began
+			stopWorker()
+		}()
+		if _, err := f.Client().Submit(t.Context(), handler.Task(0)); err != nil {
+			t.Fatal(err)
+		}
+		if err := f.Client().Serve(ctx, mux, tasks.WorkerOptions{}); !errors.Is(err, tasks.ErrStuck) || !hasAlerted.Load() {
+			t.Errorf("Serve has returned %v, want ErrStuck; the function had returned: %t", err, hasAlerted.Load())
+		}
+	})
 }
 
 // The worker ends an attempt with its lock held. If it waited for the read, all its other handlers
