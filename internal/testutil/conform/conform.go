@@ -7,6 +7,7 @@
 package conform
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -83,6 +84,8 @@ func (s *suite) serve(t *testing.T, mux *tasks.Mux, o tasks.WorkerOptions) *work
 	if o.Name == "" {
 		o.Name = "w-" + tasks.NewID()
 	}
+	// The default depends on the processors, and some tests run a task beside a blocked one.
+	o.Slots = cmp.Or(o.Slots, 2)
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- s.Serve(ctx, mux, o) }()
