@@ -45,7 +45,9 @@ func (c *checker) isIDFree(task *expectedTask) bool {
 	}
 	return !slices.ContainsFunc(subtasksOf(task.work.op, task.id, task.job), func(sub subtask) bool {
 		known := c.tasks[sub.id]
-		return known != nil && !c.isIDFree(known)
+		// The removal of a namespace cancels the tasks that it has sent to itself.
+		hadNoEffect := known == nil || (known.finalState == record.Cancelled && known.namespace == task.namespace)
+		return !hadNoEffect && !c.isIDFree(known)
 	})
 }
 
