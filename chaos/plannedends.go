@@ -110,14 +110,21 @@ func drainMachines(ctx context.Context, h *harness, _ *rand.Rand) (string, error
 	return "each machine was drained and killed", nil
 }
 
-// drainNodes is like drainMachines.
+// drainNodes is like drainMachines, but stops the leader in order. A drain moves only the tasks of a
+// node, so the kill of a drained leader would still cost the rounds on the fast path.
 func drainNodes(ctx context.Context, h *harness, _ *rand.Rand) (string, error) {
 	for _, n := range h.cluster.members() {
-		if err := h.whileDrained(ctx, n.id, func() error { return errors.Join(h.kill(n), h.cluster.spawn(n)) }); err != nil {
+		err := h.whileDrained(ctx, n.id, func() error {
+			if h.cluster.leader(ctx) == n {
+				return errors.Join(h.stopNode(ctx, n), h.cluster.spawn(n))
+			}
+			return errors.Join(h.kill(n), h.cluster.spawn(n))
+		})
+		if err != nil {
 			return "", err
 		}
 	}
-	return "each node was drained and killed", nil
+	return "each node was drained, and then killed or, as the leader, stopped", nil
 }
 
 // whileDrained drains a worker as "farm worker drain" does, lets restart replace it, and ends the
