@@ -10,8 +10,8 @@ import (
 	"farm/internal/api"
 )
 
-// This file decides when a runner calls the function from OnLastFailure. "The lock" is that of the
-// runner's agent.
+// This file decides when a runner calls the function from OnLastFailure. The lock in its
+// comments is runner.agent's lock.
 
 // runLastFailure calls the function from OnLastFailure if the attempt has failed and farm will
 // not retry the task.
