@@ -7,7 +7,7 @@ package api
 const (
 	// FloorLevel is the level of the last release. Nodes, workers and clients work with no peer
 	// below it, so they ask a farm only for what a higher level adds.
-	FloorLevel = 11
+	FloorLevel = 12
 	// NewestLevel is the highest level that this version supports.
-	NewestLevel = 12
+	NewestLevel = 13
 )

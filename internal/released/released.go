@@ -19,7 +19,7 @@ import (
 
 // Release is a published version of farm.
 type Release struct {
-	Version string // its number, such as 0.11
+	Version string // its number, such as 0.12
 	Level   int    // its feature level
 
 	commit string
@@ -27,7 +27,7 @@ type Release struct {
 
 // Last is the newest release, and the only one whose nodes, workers and clients work with this
 // version.
-var Last = Release{Version: "0.11", Level: 11, commit: "1fb10ffb8b2ba7e539463b8282ed2b26eba651a6"}
+var Last = Release{Version: "0.12", Level: 12, commit: "56ad95f08afcf9e50b0f08ad96b12090a1b941cd"}
 
 // buildSettings lists the settings of the go command that change an executable.
 var buildSettings = []string{

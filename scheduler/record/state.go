@@ -108,9 +108,9 @@ const (
 	// FirstLevel is the level of a new state. It has all rules of release 0.1.
 	FirstLevel = 1
 	// FloorLevel is the level of the last release, and the lowest at which a farm serves.
-	FloorLevel = 11
+	FloorLevel = 12
 	// NewestLevel is the highest level that this build supports. No release has it yet.
-	NewestLevel = 12
+	NewestLevel = 13
 )
 
 // RaiseLevel raises the feature level.

@@ -5,8 +5,8 @@
 // level that introduces them, and the leader raises the level only when every member supports
 // the new one.
 //
-// Levels 1 to 11 are released, and therefore closed: never add, change or remove one of their
-// rules, commands or records. New ones start at level 12, which stays open until a release has it.
+// Levels 1 to 12 are released, and therefore closed: never add, change or remove one of their
+// rules, commands or records. New ones start at level 13, which stays open until a release has it.
 //
 // A farm serves only from record.FloorLevel on. The rules of lower levels stay because the log
 // holds commands and no decisions, so only they can replay what an earlier release has
@@ -681,7 +681,7 @@ const (
 	RecordedLaterEvents = 11
 )
 
-// The rules of level 12, which is open.
+// The rules of level 12.
 const (
 	// GenuineParts is the level from which a message that has the ID of a step's part does not
 	// count as that part.
@@ -747,3 +747,5 @@ const (
 	// chunk.LongLevel.
 	LongChunks = 12
 )
+
+// The rules of level 13, which is open, follow in a block of their own. It has none yet.

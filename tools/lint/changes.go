@@ -15,7 +15,7 @@ import (
 // that older code need not be rewritten for them.
 
 // baseline is the commit whose lines are exempt from rulesForNewCode.
-const baseline = "1fb10ffb8"
+const baseline = "56ad95f08"
 
 // changes has the lines in which a checkout differs from a commit, without their white space.
 type changes struct {
