@@ -17,17 +17,23 @@ import (
 	"testing"
 
 	"farm/internal/base/wire"
+	"farm/internal/testutil/tier"
 	"farm/scheduler/record"
 )
 
 var recordedTests = flag.String("record", "", "pattern of the tests whose commands TestRecordLogs records")
 
-// The logs of the open level come from all tests, so that they reach what these reach. The limits
-// apply to all logs of one test, before they are compressed.
+// The logs of the open level come from many tests, so that they reach what these reach. The limits
+// apply to all logs of one test, before they are compressed. They are small, because "make test"
+// replays the logs of all levels.
 const (
-	maxBytesOfTest          = 40 << 10
-	maxBytesOfGeneratedTest = 1 << 20
+	maxBytesOfTest          = 12 << 10
+	maxBytesOfGeneratedTest = 128 << 10
 )
+
+// recordedFolders has the packages whose tests are captured. Only the last two have farms that keep
+// receipts, as each real farm does.
+var recordedFolders = []string{".", "./internal/scripttest", "../replica/internal/sim"}
 
 // TestRecordLogs writes the logs of the open level to testdata/logs. Run it on the last commit of a
 // release, before FloorLevel and NewestLevel rise:
@@ -37,25 +43,27 @@ const (
 // It captures the commands of the other tests, and keeps a few logs of each. For each new rule it
 // adds the smallest log that notices the rule when the farm is held at the level before. All hashes
 // come from a plain replay, so it does no harm if a test has also changed its state in other ways.
+//
+// A rule that only a large farm reaches needs a file of its own, such as level12-superstep.gob.gz.
+// Put its commands into a recordedLog, and call record and writeLogs at the release's commit.
 func TestRecordLogs(t *testing.T) {
 	if *recordedTests == "" {
 		t.Skip("only with -record")
 	}
-	capturing := buildWithCapture(t)
-	list, err := exec.Command(capturing, "-test.list", *recordedTests).Output()
-	if err != nil {
-		t.Fatal(err)
-	}
 	var kept, held []*recordedLog
-	for _, test := range strings.Fields(string(list)) {
-		if strings.HasPrefix(test, "TestRecordedLogs") || !strings.HasPrefix(test, "Test") {
-			continue
-		}
-		logs := captureTest(t, capturing, test)
-		kept = append(kept, sampleOfOpenLevel(test, logs)...)
-		for _, l := range logs {
-			if l := l.heldAt(record.NewestLevel - 1); l.record() {
-				held = append(held, l)
+	for _, folder := range recordedFolders {
+		tests := buildWithCapture(t, folder)
+		for _, test := range tests.list(t, *recordedTests) {
+			room := maxBytesOfTest
+			if folder != "." || strings.HasPrefix(test, "TestGenerated") {
+				room = maxBytesOfGeneratedTest
+			}
+			logs := tests.capture(t, test)
+			kept = append(kept, sampleOfOpenLevel(logs, room)...)
+			for _, l := range logs {
+				if l := l.heldAt(record.NewestLevel - 1); l.size() <= maxBytesOfTest && l.record() {
+					held = append(held, l)
+				}
 			}
 		}
 	}
@@ -65,14 +73,24 @@ func TestRecordLogs(t *testing.T) {
 	t.Logf("recorded %d logs", len(kept))
 }
 
-// sampleOfOpenLevel returns the first logs of a test that reach the open level, within its limit.
-func sampleOfOpenLevel(test string, logs []*recordedLog) (sample []*recordedLog) {
-	room := maxBytesOfTest
-	if strings.HasPrefix(test, "TestGenerated") {
-		room = maxBytesOfGeneratedTest
+// No ordinary build has testdata/logs/capture.go, so a change could break it until the next release.
+func TestRecorderCapturesLogs(t *testing.T) {
+	tier.Nightly(t)
+	logs := buildWithCapture(t, ".").capture(t, "TestTranscripts")
+	if len(sampleOfOpenLevel(logs, maxBytesOfTest)) == 0 {
+		t.Errorf("none of %d captured logs can be replayed up to the open level", len(logs))
 	}
+}
+
+// sampleOfOpenLevel returns the first logs that reach the open level, up to a number of bytes. It
+// leaves out repetitions, such as the logs of the other nodes of a simulated farm.
+func sampleOfOpenLevel(logs []*recordedLog, room int) (sample []*recordedLog) {
 	for _, l := range logs {
-		if l.size() <= room && l.record() && slices.Contains(l.Outcome.Levels, record.NewestLevel) {
+		if l.size() > room || !l.record() {
+			continue
+		}
+		isSame := func(other *recordedLog) bool { return bytes.Equal(l.Outcome.Hash, other.Outcome.Hash) }
+		if slices.Contains(l.Outcome.Levels, record.NewestLevel) && !slices.ContainsFunc(sample, isSame) {
 			sample, room = append(sample, l), room-l.size()
 		}
 	}
@@ -98,26 +116,40 @@ func noticingNewRules(t *testing.T, logs []*recordedLog) []*recordedLog {
 	return slices.DeleteFunc(logs, func(l *recordedLog) bool { return !isChosen[l.Name] })
 }
 
-// buildWithCapture compiles the tests with testdata/logs/capture.go, and returns the path of the
-// binary.
-func buildWithCapture(t *testing.T) string {
+// capturingTests is a build of the tests in a folder that has testdata/logs/capture.go.
+type capturingTests struct{ folder, binary string }
+
+func buildWithCapture(t *testing.T, folder string) capturingTests {
 	renamed := strings.NewReplacer(
 		"\nfunc Load(", "\nfunc originalLoad(",
 		"\nfunc (s *State) Advance(", "\nfunc (s *State) originalAdvance(",
 		"\nfunc (s *State) Step(", "\nfunc (s *State) originalStep(",
 		"\nfunc (s *State) Settle(", "\nfunc (s *State) originalSettle(",
 		"\ntype State struct {", "\ntype State struct {\ncapture capture")
-	return buildChangedTests(t, map[string]string{
+	binary := buildChangedTests(t, folder, map[string]string{
 		"capture.go": readSource(t, "testdata/logs/capture.go"),
 		"apply.go":   renamed.Replace(readSource(t, "apply.go")),
 		"state.go":   renamed.Replace(readSource(t, "state.go")),
 	})
+	return capturingTests{folder, binary}
 }
 
-// captureTest runs one test, and returns its logs, which have no outcomes yet.
-func captureTest(t *testing.T, capturing, test string) []*recordedLog {
-	file := filepath.Join(filepath.Dir(capturing), "captured")
-	cmd := exec.Command(capturing, "-test.run", "^"+test+"$")
+// list returns the names of the tests that match a pattern, without those of the recorded logs.
+func (c capturingTests) list(t *testing.T, pattern string) []string {
+	out, err := exec.Command(c.binary, "-test.list", pattern).Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return slices.DeleteFunc(strings.Fields(string(out)), func(name string) bool {
+		return strings.HasPrefix(name, "TestRecordedLogs") || !strings.HasPrefix(name, "Test")
+	})
+}
+
+// capture runs one test, and returns its logs, which have no outcomes yet.
+func (c capturingTests) capture(t *testing.T, test string) []*recordedLog {
+	file := filepath.Join(filepath.Dir(c.binary), "captured")
+	cmd := exec.Command(c.binary, "-test.run", "^"+test+"$")
+	cmd.Dir = c.folder
 	cmd.Env = append(os.Environ(), "FARM_CAPTURE="+file)
 	if err := cmd.Run(); err != nil { // as a test does that counts allocations or the fields of State
 		t.Logf("%s fails while it is captured: %v", test, err)

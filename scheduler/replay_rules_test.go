@@ -80,7 +80,7 @@ func buildWithEarlyRules(t *testing.T) earlyRules {
 			changes[file] = ""
 		}
 	}
-	early.binary = buildChangedTests(t, changes)
+	early.binary = buildChangedTests(t, ".", changes)
 	return early
 }
 
@@ -104,9 +104,9 @@ func (e earlyRules) firstNoticing(t *testing.T, rule, files string) string {
 	return string(match[1])
 }
 
-// buildChangedTests compiles the tests of this package with other contents of some files, and
-// returns the path of the binary. An empty content leaves the file out.
-func buildChangedTests(t *testing.T, contents map[string]string) string {
+// buildChangedTests compiles the tests in a folder with other contents of some files of this
+// package, and returns the path of the binary. An empty content leaves the file out.
+func buildChangedTests(t *testing.T, folder string, contents map[string]string) string {
 	t.Helper()
 	dir := t.TempDir()
 	write := func(name string, content []byte) string {
@@ -128,7 +128,7 @@ func buildChangedTests(t *testing.T, contents map[string]string) string {
 		t.Fatal(err)
 	}
 	binary := filepath.Join(dir, "scheduler.test")
-	build := exec.Command("go", "test", "-c", "-vet=off", "-overlay", write("overlay.json", overlay), "-o", binary)
+	build := exec.Command("go", "test", "-c", "-vet=off", "-overlay", write("overlay.json", overlay), "-o", binary, folder)
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build the changed tests: %v\n%s", err, out)
 	}

@@ -31,8 +31,8 @@ import (
 // since.
 // The names of the fields in recordedLog are part of the files.
 //
-// Release 0.11 has recorded the levels 1 to 11. A log has the name of the test, generated history
-// or script from which its commands came.
+// Release 0.11 has recorded the levels 1 to 11, and each later release its own. A log has the name
+// of the test, generated history or script from which its commands came.
 
 var (
 	logFiles = flag.String("logs", "testdata/logs/*.gob.gz", "pattern of the files that TestRecordedLogs replays")
@@ -124,7 +124,7 @@ func (l *recordedLog) replay() (out logOutcome, err error) {
 			err = fmt.Errorf("entry %d: panic: %v", applied, p)
 		}
 	}()
-	stored := &summedRecords{values: map[string][]byte{}}
+	stored := &summedRecords{values: map[string]summedValue{}}
 	for _, r := range l.Records {
 		stored.Put(r.Key, r.Value)
 	}
@@ -190,32 +190,37 @@ func appendLoggedEffects(b []byte, effects []record.Effect) []byte {
 
 // summedRecords implements record.Records, and keeps a hash of all records.
 type summedRecords struct {
-	values map[string][]byte
+	values map[string]summedValue
 	keys   []string          // sorted
 	sum    [sha256.Size]byte // the hashes of the records, combined with XOR
 }
 
-// toggle adds a record to the sum, or removes it again.
-func (r *summedRecords) toggle(key string) {
-	hash := sha256.Sum256(append(wire.AppendString(nil, key), r.values[key]...))
-	subtle.XORBytes(r.sum[:], r.sum[:], hash[:])
+type summedValue struct {
+	bytes []byte
+	hash  [sha256.Size]byte // of the key and the bytes
 }
 
-func (r *summedRecords) Get(key string) []byte { return r.values[key] }
+// toggle adds a record to the sum, or removes it again.
+func (r *summedRecords) toggle(v summedValue) { subtle.XORBytes(r.sum[:], r.sum[:], v.hash[:]) }
+
+func (r *summedRecords) Get(key string) []byte { return r.values[key].bytes }
 
 func (r *summedRecords) Put(key string, value []byte) {
-	if i, exists := slices.BinarySearch(r.keys, key); exists {
-		r.toggle(key)
+	if old, exists := r.values[key]; exists {
+		r.toggle(old)
 	} else {
+		i, _ := slices.BinarySearch(r.keys, key)
 		r.keys = slices.Insert(r.keys, i, key)
 	}
-	r.values[key] = append([]byte{}, value...)
-	r.toggle(key)
+	hashed := slices.Concat(wire.AppendString(nil, key), value)
+	v := summedValue{slices.Clip(hashed[len(hashed)-len(value):]), sha256.Sum256(hashed)}
+	r.values[key] = v
+	r.toggle(v)
 }
 
 func (r *summedRecords) Delete(key string) {
 	if i, exists := slices.BinarySearch(r.keys, key); exists {
-		r.toggle(key)
+		r.toggle(r.values[key])
 		r.keys = slices.Delete(r.keys, i, i+1)
 		delete(r.values, key)
 	}
@@ -228,7 +233,7 @@ func (r *summedRecords) Scan(prefix, from string, fn func(string, []byte) bool) 
 			return
 		}
 		key := r.keys[i]
-		if !fn(key, r.values[key]) {
+		if !fn(key, r.Get(key)) {
 			return
 		}
 		next = key + "\x00"

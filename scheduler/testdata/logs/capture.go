@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"farm/internal/base/wire"
+	"farm/scheduler/record"
 )
 
 const (
@@ -82,7 +83,7 @@ func init() {
 	}
 }
 
-func Load(rec Records) (*State, error) {
+func Load(rec record.Records) (*State, error) {
 	s, err := originalLoad(rec)
 	if err != nil {
 		return nil, err
@@ -106,7 +107,7 @@ func (s *State) Advance(now int64) {
 	s.originalAdvance(now)
 }
 
-func (s *State) Step(c Command) Result {
+func (s *State) Step(c record.Command) record.Result {
 	if s.capture.log != nil && !s.capture.isInStep {
 		s.capture.write('c', c.AppendTo(nil))
 		s.capture.isInStep = true
