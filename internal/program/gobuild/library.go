@@ -38,6 +38,9 @@ func (p *Package) findWithRuntime(ctx context.Context) (listed, error) {
 	if err != nil {
 		return listed{}, err
 	}
+	if slices.ContainsFunc(list, isTooOldLibrary) {
+		return listed{}, fmt.Errorf("the go.mod of %s requires farm 0.11 or earlier: require %s or later", p.Dir, runtimesrc.LastRelease)
+	}
 	for _, pkg := range list {
 		if !isLibrary(pkg) {
 			continue
@@ -74,29 +77,31 @@ func (p *Package) findAfterClash(ctx context.Context) (list []listed, err error)
 // the module, so later versions must keep these paths.
 const programFolder = "internal/program"
 
-// libraryFolders lists the places of package host: the present one, and that of releases up to
-// 0.11.
-var libraryFolders = []string{programFolder, "internal/run/program"}
+// isLibrary reports whether a package is the root of farm's module, in release 0.12 or later.
+func isLibrary(l listed) bool { return isRootWith(l, programFolder+"/host") }
 
-// isLibrary reports whether a package is the root of farm's module, in any version.
-func isLibrary(l listed) bool {
+// isTooOldLibrary reports whether a package is the root of farm's module in an earlier release.
+// Its program would have two runtimes, and blame the farm command for that.
+func isTooOldLibrary(l listed) bool {
+	return !isLibrary(l) && isRootWith(l, "internal/run/program/host")
+}
+
+// isRootWith reports whether a package has the import path of the library, and the given folder.
+func isRootWith(l listed, folder string) bool {
 	hasItsPath := l.ImportPath == runtimePath || l.ImportPath == libraryPath
 	if l.Module == nil || !hasItsPath {
 		return false
 	}
-	return slices.ContainsFunc(libraryFolders, func(folder string) bool {
-		_, err := os.Stat(filepath.Join(l.Dir, folder, "host"))
-		return err == nil
-	})
+	_, err := os.Stat(filepath.Join(l.Dir, folder))
+	return err == nil
 }
 
 // isLaterRelease reports whether the library is newer than this farm command. It compares the
-// releases whose runtimes they archive (runtimesrc.Released). An archive with the name of a commit
-// counts as earlier than each number.
+// releases whose runtimes they archive (runtimesrc.Released).
 func isLaterRelease(library listed) bool {
 	archives, _ := os.ReadDir(filepath.Join(library.Dir, programFolder, "runtimesrc", "releases")) // a vendored module can lack them
 	return slices.ContainsFunc(archives, func(e os.DirEntry) bool {
-		// With "go", 0.11 compares like a version of Go.
+		// With "go", 0.12 compares like a version of Go.
 		return version.Compare("go"+strings.TrimSuffix(e.Name(), ".zip"), "go"+runtimesrc.LastRelease) > 0
 	})
 }

@@ -3,7 +3,7 @@ package gobuild
 import (
 	"archive/zip"
 	"bytes"
-	"encoding/json"
+	"fmt"
 	"maps"
 	"os"
 	"os/exec"
@@ -128,27 +128,13 @@ func wantLibraryInCommand(t *testing.T, dir, path string) {
 	}
 }
 
-func TestLibrariesOfAllReleasesAreRecognised(t *testing.T) {
-	for file, want := range map[string]bool{
-		"internal/program/host/host.go":     true,
-		"internal/run/program/host/host.go": true, // up to release 0.11
-		"internal/host/host.go":             false,
-	} {
-		var l listed
-		if err := json.Unmarshal([]byte(`{"ImportPath": "`+runtimePath+`", "Module": {}}`), &l); err != nil {
-			t.Fatal(err)
-		}
-		l.Dir = tree{file: "package host\n"}.write(t, t.TempDir())
-		if got := isLibrary(l); got != want {
-			t.Errorf("with %s, isLibrary is %t", file, got)
-		}
-	}
-}
-
-func TestRelease011RecognisesThisModule(t *testing.T) {
-	if _, err := os.Stat("../../run/program/host"); err != nil {
-		t.Error(err)
-	}
+func TestTooOldLibraryIsRefused(t *testing.T) {
+	tier.Gate(t)
+	dir := modelOf(runtimePath).write(t, tree{"go.mod": goMod}.write(t, t.TempDir()))
+	old := tree{"go.mod": library(runtimePath)["go.mod"], "farm.go": "package farm\n", "internal/run/program/host/host.go": "package host\n"}
+	plainGo(t, dir, "work", "init", ".", old.write(t, t.TempDir()))
+	_, err := Load(t.Context(), filepath.Join(dir, "model"), Options{})
+	wantParts(t, fmt.Sprint(err), "requires farm 0.11 or earlier")
 }
 
 func TestProgramInsideTheLibrarysModule(t *testing.T) {
@@ -158,7 +144,7 @@ func TestProgramInsideTheLibrarysModule(t *testing.T) {
 
 func TestLibraryOfALaterRelease(t *testing.T) {
 	tier.Nightly(t)
-	for release, isLater := range map[string]bool{"5f92a18": false, "0959399": false, "0.9": false, runtimesrc.LastRelease: false, "0.100": true, "1.0": true} {
+	for release, isLater := range map[string]bool{"0.11": false, runtimesrc.LastRelease: false, "0.100": true, "1.0": true} {
 		dir := tree{"go.mod": goMod, "a.go": "package model\n\nimport \"farm\"\n\nvar _ = farm.NewName\n"}.write(t, t.TempDir())
 		files := library(runtimePath)
 		files["internal/program/runtimesrc/releases/"+release+".zip"] = ""

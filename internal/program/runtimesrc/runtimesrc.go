@@ -23,7 +23,7 @@ const MinGo = "go1.27"
 const Placeholder = "FARM_IMPORT_PATH"
 
 // LastRelease is the release that Released is from.
-const LastRelease = "0.11"
+const LastRelease = "0.12"
 
 // Archive is a version of the source, as a zip file.
 type Archive string
@@ -37,7 +37,7 @@ var Current Archive
 // name of the file in a user's copy of this module, to tell whether that copy is newer than they
 // are.
 //
-//go:embed releases/0.11.zip
+//go:embed releases/0.12.zip
 var Released Archive
 
 // Files returns the source for a package farm with the given import path. The keys are paths below
