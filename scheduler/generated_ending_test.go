@@ -193,7 +193,7 @@ func (h *history) checkLeaks() {
 	h.wait(100 * day)
 	h.catchUp()
 	for _, t := range h.finished() {
-		if isFailedSubtask(t) { // only these may stay
+		if t.State == Failed && t.Parent != "" && t.Job == "" { // only failed subtasks may stay
 			h.do(&RemoveTask{ID: t.ID})
 		}
 	}

@@ -49,7 +49,6 @@ type history struct {
 
 	promises       []promise
 	orderAtUpgrade uint64
-	failedSubtasks []*Task         // see losesFailedSubtask
 	faults         []fault         // the first of each kind
 	answers        []Code          // to the commands of the current action
 	used           []string        // features in the next command
@@ -136,7 +135,8 @@ func (h *history) begin() {
 	h.start(newRecords())
 	h.do(&FoundCluster{Cluster: "first"})
 	if h.level > releasedLevel && h.uses("earlier level", 2) {
-		h.do(&RaiseLevel{Level: releasedLevel})
+		// The unfinished work of a still earlier release goes on after an upgrade too.
+		h.do(&RaiseLevel{Level: releasedLevel - uint64(h.roll("age of the data", 2))})
 	} else {
 		h.upgrade()
 	}

@@ -14,7 +14,7 @@ import (
 // This file has what users and the leader do to a loop that runs, and what its readers see
 // meanwhile.
 
-// The actions that the level of the last release lacks.
+// The names of some actions.
 const (
 	cutRound      = "cut a round"
 	requestStores = "request stores"

@@ -155,9 +155,6 @@ func (h *history) runLoop(id string) bool {
 			return false
 		}
 	}
-	if slices.Contains(h.plan.off, loopInBusyGroup) && h.hasOtherWork(id, c.Group) {
-		return false
-	}
 	c.Task = h.code("", c.Group[0])
 	c.Task.Namespace = ""
 	if h.uses("store now and then", 2) {
@@ -181,10 +178,6 @@ func (h *history) runLoop(id string) bool {
 	}
 	return h.request(c)
 }
-
-// loopInBusyGroup is the feature without which a loop begins or continues only if its group has no
-// other work. Each plan has it, unless it is removed with plan.without.
-const loopInBusyGroup = "loop in a busy group"
 
 // defaultStoreEvery is the feature without which a loop that lacks StoreEvery asks for ordinary
 // rounds.

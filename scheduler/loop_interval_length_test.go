@@ -159,7 +159,7 @@ func TestLoopsThatMustNotRepeatHaveNoStoreIntervals(t *testing.T) {
 }
 
 func TestOnlyNewLoopsHaveTheDefault(t *testing.T) {
-	s := newStoreIntervalSceneOfLevel(t, record.FloorLevel)
+	s := newStoreIntervalSceneOfLevel(t, since.DefaultStoreIntervals-1)
 	s.do(loopOf(9, false))
 	s.do(&record.RaiseLevel{Level: since.DefaultStoreIntervals})
 	s.do(loopOf(10, false))
@@ -188,7 +188,7 @@ func (s *storeIntervalScene) restartWorkerAs(change func(*record.WorkerUp)) {
 
 func withoutSandbox(c *record.WorkerUp) { c.Has = append(c.Has, kinds.NoSandboxCapability("")) }
 
-func ofTheLastRelease(c *record.WorkerUp) {
+func ofRelease011(c *record.WorkerUp) {
 	c.Node, c.Has = "", slices.DeleteFunc(c.Has, func(has string) bool { return has == kinds.LevelCapability(since.DefaultStoreIntervals) })
 }
 
@@ -199,11 +199,11 @@ func TestSomeWorkersHoldRoundsBackOnlyWithTheFlag(t *testing.T) {
 		stated    int64
 		wantsDone uint64
 	}{
-		"methods without a sandbox":      {change: withoutSandbox, isMethod: true, wantsDone: 4},
-		"the same with the flag":         {change: withoutSandbox, isMethod: true, stated: storeEvery, wantsDone: 1},
-		"cells without a sandbox":        {change: withoutSandbox, wantsDone: 1},
-		"the last release":               {change: ofTheLastRelease, wantsDone: 4},
-		"the last release with the flag": {change: ofTheLastRelease, stated: storeEvery, wantsDone: 1},
+		"methods without a sandbox":  {change: withoutSandbox, isMethod: true, wantsDone: 4},
+		"the same with the flag":     {change: withoutSandbox, isMethod: true, stated: storeEvery, wantsDone: 1},
+		"cells without a sandbox":    {change: withoutSandbox, wantsDone: 1},
+		"release 0.11":               {change: ofRelease011, wantsDone: 4},
+		"release 0.11 with the flag": {change: ofRelease011, stated: storeEvery, wantsDone: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newDefaultScene(t)

@@ -498,5 +498,5 @@ func (m *month) report() {
 	file, err := os.Stat(filepath.Join(m.dirs[0], "state.db"))
 	m.must(err)
 	m.Logf("%d tasks submitted, %d kept; heap after a restart %d MiB, state file %d MiB, of which %d MiB are free",
-		m.numbers, kept, memory.HeapAlloc>>20, file.Size()>>20, m.replicas[0].FreeBytes()>>20)
+		m.numbers, kept, (memory.HeapAlloc-ballastBytes)>>20, file.Size()>>20, m.replicas[0].FreeBytes()>>20)
 }

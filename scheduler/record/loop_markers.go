@@ -23,7 +23,7 @@ import (
 // many scripts begin with a removal.
 //
 // Markers exist from the level RestartedScripts on, until [AdoptWork] replaces them by receipts. So
-// these rules serve only the replay of logs, and farms with a node of release 0.11.
+// these rules serve only the replay of logs, and earlier data until that adoption.
 //
 // A "set" is a task that sets a variable without running code, as "farm set" does.
 

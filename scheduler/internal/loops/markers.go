@@ -13,8 +13,8 @@ import (
 )
 
 // A loop marker is a record in each member that remembers which variables the loop has changed.
-// Receipts have replaced the markers, so these rules serve only the replay of logs, and farms with
-// a node of release 0.11.
+// Receipts have replaced the markers, so these rules serve only the replay of logs, and the data of
+// release 0.11 and earlier until its adoption.
 //
 // A loop keeps its round, and its namespaces keep the results of the rounds. Other work can
 // separate the two. Suppose that a script declares day := 0, and runs a loop of 40 rounds with

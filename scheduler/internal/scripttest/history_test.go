@@ -7,6 +7,7 @@ import (
 	"maps"
 	"math"
 	"math/rand/v2"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -21,6 +22,11 @@ var (
 )
 
 const day = 24 * time.Hour
+
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(400) // each history uses little memory, so less frequent collections are faster
+	m.Run()
+}
 
 // It reports the shortest history for each kind of fault.
 func TestScriptThatStartsAgainIsRightOrRefused(t *testing.T) {
