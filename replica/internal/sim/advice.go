@@ -171,8 +171,8 @@ func (o *operator) checkRemovedFailures(list []*expectedTask) {
 }
 
 // checkWeeksLater lets the retention period pass. The status must still show each failed timer or
-// reply for which an object waits. At the newest feature level it must also show each other unheard
-// message that an object has sent.
+// reply for which an object waits. It must also show each other unheard message that an object has
+// sent.
 func (o *operator) checkWeeksLater() {
 	if len(o.calls) == 0 {
 		return
@@ -186,7 +186,7 @@ func (o *operator) checkWeeksLater() {
 	for _, task := range before {
 		// A bound call is a named timer or a reply. The second loop checks those.
 		isMessage := task.call != nil && task.call.sender != "" && !task.call.isBound()
-		if isMessage && o.state.Level == record.NewestLevel && !slices.Contains(unheard, task) {
+		if isMessage && !slices.Contains(unheard, task) {
 			o.world.fail("unseen", "weeks later the failed message %s is no problem any more", task.id)
 		}
 	}

@@ -8,7 +8,6 @@ import (
 	"farm/internal/chunk"
 	"farm/internal/work/kinds"
 	"farm/scheduler/record"
-	"farm/scheduler/since"
 )
 
 // This file checks the calls of methods: their answers, timers and replies, and what removals and
@@ -297,8 +296,6 @@ func (c *checker) followObjectChange(changer *expectedTask, actual *record.Task)
 		c.world.after(settleTime, func() { o.follow(advice{text: remark, task: changer.id}) })
 	}
 	endsTimers := changer.kind == record.Drop && len(changer.body) > 0 // the body of opDropAll
-	// endsSelfCalls tells whether the calls end that the object has sent to itself.
-	endsSelfCalls := closes || (removes && c.state.Level >= since.RestoredTimers)
 	var remainingTimers []string
 	for _, task := range c.calls {
 		if task.namespace != changer.namespace {
@@ -311,7 +308,7 @@ func (c *checker) followObjectChange(changer *expectedTask, actual *record.Task)
 		}
 		isWaitingTimer := task.isLive() && task.notBefore > c.clock && !task.hasHadAttempt()
 		switch {
-		case removes && call.isBound(), endsSelfCalls && isSelfCall, endsTimers && call.isTimer:
+		case removes && (call.isBound() || isSelfCall), endsTimers && call.isTimer:
 			call.unwanted = call.isBound()
 			call.endReason = "task " + changer.id + " has removed its object"
 		case isWaitingTimer && call.endReason == "":

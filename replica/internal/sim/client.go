@@ -80,7 +80,7 @@ func (w *world) inject(e *Event) {
 			return &record.Retry{ID: e.ID, Request: fmt.Sprint(e.At)}
 		})
 	case doRaise:
-		w.raise(e)
+		w.raise()
 	case doRead:
 		w.read(e.ID, 0)
 	case doDrain:

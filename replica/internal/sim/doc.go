@@ -16,7 +16,7 @@
 // the first three kinds an operator follows the advice in the status, in refusals and in remarks. A
 // third of the farms have a tiny limit of memory, so that all kinds of work meet refusals and work
 // budgets. Each farm begins at the feature level of the last release, and most rise to the newest
-// level, at which their work gets receipts.
+// level. Some get the receipts of their work only then, as the data of release 0.11 does.
 //
 // # Terms
 //

@@ -11,15 +11,13 @@ import (
 	"farm/scheduler/record"
 )
 
-// This file covers the upgrade from the last release. Each farm begins at the feature level of that
-// release, and most farms rise to the newest level.
+// This file covers upgrades. Each farm begins at the feature level of the last release, and most
+// farms rise to the newest level. Some begin without receipts, which stands for the data of release
+// 0.11 and earlier. The leader then adopts their work under load.
 
-// doRaise raises the feature level to the newest one, and then gives the stored work its receipts.
+// doRaise raises the feature level to the newest one, and then gives the stored work its receipts
+// if it lacks them.
 const doRaise = "raise"
-
-// opLevelOnly lets doRaise omit the receipts. A real farm is in that state only for a moment. It
-// serves transcripts that depend on their exact timing, which any further call would change.
-const opLevelOnly = "level-only"
 
 // These are the names of the calls after whose answers the stored work gets receipts.
 const (
@@ -35,18 +33,15 @@ func (p *planner) addRaise() {
 	case 0: // the farm stays at the level of the last release
 	case 1, 2:
 		p.add(Event{At: time.Duration(rnd.Int64N(int64(eventPeriod))), Do: doRaise})
+		p.plan.lacksReceipts = rnd.IntN(3) > 0
 	default:
 		p.add(Event{Do: doRaise})
 	}
 }
 
-// raise carries out an event doRaise. Unless that has opLevelOnly, backfillReceipts follows.
-func (w *world) raise(e *Event) {
-	name := raiseCall
-	if e.Op == opLevelOnly {
-		name += " " + opLevelOnly
-	}
-	w.callFarm(name, func() record.Command { return &record.RaiseLevel{Level: record.NewestLevel} })
+// raise carries out an event doRaise. backfillReceipts follows its answer.
+func (w *world) raise() {
+	w.callFarm(raiseCall, func() record.Command { return &record.RaiseLevel{Level: record.NewestLevel} })
 }
 
 // backfillReceipts proposes record.AdoptWork unless all work has its receipts. It is called again
@@ -57,14 +52,11 @@ func (w *world) backfillReceipts() {
 	}
 }
 
-// raiseToFloor commits the entry after which a new farm serves. It sets record.FloorLevel, the
-// level of the last release, or the newest level if the plan needs that.
+// raiseToFloor commits the entry after which a new farm serves at the level of the last release.
 func (w *world) raiseToFloor() {
 	commands := []record.Command{&record.RaiseLevel{Level: record.FloorLevel}}
-	// The level of the last release allows neither pipelines, nor the timers and requests in store
-	// intervals for which plan.effects stands.
-	if w.plan.effects || w.plan.pipelines {
-		commands = append(commands, &record.RaiseLevel{Level: record.NewestLevel}, &record.AdoptWork{})
+	if !w.plan.lacksReceipts {
+		commands = append(commands, &record.AdoptWork{})
 	}
 	w.commitEntry(logEntry{term: 1, kind: raft.LogCommand, data: fsm.EncodeEntry(startTime, commands)})
 }

@@ -18,14 +18,12 @@ import (
 type expectedLoop struct {
 	rounds  int // rounds that the client has asked for
 	stopped bool
-	// mayCut means that the loop was once stopped at a feature level at which a stop can drop a
-	// round.
-	mayCut bool
-	round  int               // the newest round that has begun; in the interval loop, the stored rounds
-	seen   int               // round of the newest part; checkLoop raises round to seen
-	left   map[string][]work // work that remains in the present round, by namespace
-	losses int               // store intervals that the loop has lost
-	agreed bool              // all members vote to stop in the present round
+	mayCut  bool              // it was once stopped, and a stop can drop a round
+	round   int               // the newest round that has begun; in the interval loop, the stored rounds
+	seen    int               // round of the newest part; checkLoop raises round to seen
+	left    map[string][]work // work that remains in the present round, by namespace
+	losses  int               // store intervals that the loop has lost
+	agreed  bool              // all members vote to stop in the present round
 
 	unbroken map[int][][]string // by stored rounds and position: the results of Plan.unbrokenMember
 }

@@ -38,6 +38,7 @@ type Plan struct {
 	undisturbed       bool
 	defaultStoreEvery bool // the interval loop runs as without --store-every
 	effects           bool // the interval loop also sets timers and sends requests
+	lacksReceipts     bool // work gets no receipts until a doRaise
 }
 
 // Event is one action in a history. Do decides which fields it uses. An event that is
@@ -379,7 +380,7 @@ func (p *Plan) String() string {
 // properties returns the fields that a transcript sets with a single word.
 func (p *Plan) properties() map[string]*bool {
 	return map[string]*bool{"calm": &p.Calm, "offers": &p.Offers, "objects": &p.objects, "steps": &p.steps, "pipelines": &p.pipelines,
-		"undisturbed": &p.undisturbed, "unflagged": &p.defaultStoreEvery, "effects": &p.effects}
+		"undisturbed": &p.undisturbed, "unflagged": &p.defaultStoreEvery, "effects": &p.effects, "unadopted": &p.lacksReceipts}
 }
 
 // String returns the event as one line of a transcript.

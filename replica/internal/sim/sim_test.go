@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"runtime/debug"
 	"strings"
 	"testing"
 	"time"
@@ -12,6 +13,11 @@ import (
 	"farm/internal/testutil/tier"
 	"farm/replica/internal/sim"
 )
+
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(400) // each history uses little memory, so less frequent collections are faster
+	m.Run()
+}
 
 // search checks that no promise is broken. It runs a fixed number of histories, and each value of
 // RAPID_SEED chooses other ones. The usual histories must also have each kind of event; rarest

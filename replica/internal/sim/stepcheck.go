@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"farm/scheduler/record"
-	"farm/scheduler/since"
 )
 
 // This file has the checker's model of steps and loops. All other checks treat their parts and
@@ -193,7 +192,7 @@ func (c *checker) followStepChange(step *expectedStep, change record.StepChange,
 		return
 	case change == record.StopStep, change == record.CutRound:
 		step.loop.stopped = true
-		step.loop.mayCut = c.state.Level >= since.CutRounds
+		step.loop.mayCut = true
 	case change == record.RemoveStep:
 		if !step.removed {
 			step.missedAdoption = step.loop != nil && !c.keepsReceipts

@@ -68,6 +68,7 @@ func drawSteps(seed uint64) *Plan {
 	if seed%2 == 0 {
 		p.plan.defaultStoreEvery = p.intN(2) == 0
 		p.plan.effects = p.intN(2) == 0
+		p.plan.lacksReceipts = p.plan.lacksReceipts && !p.plan.effects // no farm without receipts had such loops
 		p.addIntervalLoop()
 		p.addCrashesAroundEffects()
 		p.preventFastPaths()

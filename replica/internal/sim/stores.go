@@ -5,7 +5,6 @@ import (
 
 	"farm/scheduler"
 	"farm/scheduler/record"
-	"farm/scheduler/since"
 )
 
 // Some commands, and the stop of a node, would cost a loop the rounds since its last store. So a
@@ -59,7 +58,7 @@ func (n *node) storesBefore(cmd record.Command) (needed record.NeededStores) {
 // fast path. The pause and the limits of its queue do not apply to such a task.
 func (c *checker) runsNoCode(id string) bool {
 	workingCopy := c.workingCopyOf(id)
-	return c.state.Level >= since.RequestedStores && (workingCopy.Stores || workingCopy.ReportsFastPath != 0)
+	return workingCopy.Stores || workingCopy.ReportsFastPath != 0
 }
 
 // workingCopyOf returns the working copy of a task. It is zero if the command that has assigned the
