@@ -30,6 +30,7 @@ func TestMutationsAreCaught(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	faultless := build(t, simulator, nil)
 	for i, m := range all {
 		t.Run(m.name, func(t *testing.T) {
 			t.Parallel()
@@ -37,7 +38,7 @@ func TestMutationsAreCaught(t *testing.T) {
 			flags := []string{"-overlay=" + overlay, faults.LinkerFlag(i)}
 			switch c := m.caughtBy.(type) {
 			case simulation:
-				c.catch(t, flags)
+				c.catch(t, flags, faultless)
 			case test:
 				c.catch(t, flags)
 			case scenario:
@@ -72,7 +73,8 @@ func build(t *testing.T, folder string, flags []string) string {
 // simulator is the folder of the command that runs simulations.
 const simulator = "replica/internal/sim/simulate"
 
-func (s simulation) catch(t *testing.T, flags []string) {
+// catch needs the path of a simulator without any mutation.
+func (s simulation) catch(t *testing.T, flags []string, faultless string) {
 	args := []string{s.transcript()}
 	if s.isGenerated() {
 		args = s.search(1, maxHistories)
@@ -84,20 +86,20 @@ func (s simulation) catch(t *testing.T, flags []string) {
 	}
 	t.Logf("caught: %.200s", violation[1])
 	if s.isGenerated() { // package sim runs the transcripts without a fault
-		s.checkWithoutFault(t, out)
+		s.checkWithoutFault(t, faultless, out)
 	}
 }
 
 // checkWithoutFault repeats the failed history with the real code. A history that fails there too
 // says nothing about the mutation.
-func (s simulation) checkWithoutFault(t *testing.T, report string) {
+func (s simulation) checkWithoutFault(t *testing.T, faultless, report string) {
 	var seed uint64
 	_, verdict, _ := strings.Cut(report, "the history of seed ")
 	if _, err := fmt.Sscan(verdict, &seed); err != nil {
 		t.Fatalf("the report names no seed: %v\n%s", err, report)
 	}
 	t.Log("seed:", seed)
-	if out, failed := run(t, build(t, simulator, nil), s.search(seed, 1)...); failed {
+	if out, failed := run(t, faultless, s.search(seed, 1)...); failed {
 		t.Errorf("the history also fails without the fault:\n%s", out)
 	}
 }
