@@ -23,7 +23,7 @@ const servicePort = "127.0.0.1:8080"
 var webOfPages = regexp.MustCompile(`127\.0\.0\.1:750\d`)
 
 // pageOfFaults kills nodes at random moments, so its output depends on timing.
-const pageOfFaults = "docs/faults.md"
+const pageOfFaults = "docs/testing.md"
 
 // manualScripts returns a case for each page of a release that shows commands with their output,
 // and for each of its notebooks.
@@ -135,7 +135,7 @@ var sharedCases = map[string][]string{
 // helpScripts returns the examples of a release's help, from the reference that the release has
 // generated from it. The function prepare of testdata/help.sh runs before each example.
 func helpScripts(t *testing.T, release *version) map[string]script {
-	text := readFile(t, release.source, "docs/reference/commands.md")
+	text := readFile(t, release.source, "docs/reference/command-line.md")
 	sections := commandHeading.Split(text, -1)[1:]
 	scripts := map[string]script{}
 	for i, heading := range commandHeading.FindAllStringSubmatch(text, -1) {

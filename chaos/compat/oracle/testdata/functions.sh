@@ -49,5 +49,5 @@ http() {
 
 # module FOLDER: makes a Go module with the file on standard input.
 module() {
-	mkdir -p "$1" && printf 'module %s\n\ngo 1.26\n' "$1" >"$1/go.mod" && cat >"$1/$1.go"
+	mkdir -p "$1" && printf 'module %s\n\ngo 1.27\n' "$1" >"$1/go.mod" && cat >"$1/$1.go"
 }

@@ -49,7 +49,7 @@ prepare() {
 		;;
 	go)
 		mkdir -p "$PROJECT/module/model" && cd "$PROJECT/module"
-		printf 'module example\n\ngo 1.26\n' >go.mod
+		printf 'module example\n\ngo 1.27\n' >go.mod
 		printf 'package model\n\nimport "farm"\n\nvar Attempt = farm.Attempt\n' >model/model.go
 		;;
 	call) help_services && farm deploy --ns 'acct-*=Account' ./bank ;;
@@ -140,7 +140,7 @@ help_files() {
 	chmod +x simulate fit
 	mkdir -p in photos/2020 report pictures
 	echo one | tee in/a.bin in/a.dat photos/2020/a.jpg >a.log
-	printf 'module example\n\ngo 1.26\n' >go.mod
+	printf 'module example\n\ngo 1.27\n' >go.mod
 	cat >squares.go <<-'GO'
 		func Square(n int) int { return n * n }
 		func Odd(n int) int { return 1 / (n % 2) }

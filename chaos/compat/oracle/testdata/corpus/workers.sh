@@ -71,7 +71,7 @@ chmod +x "$ROOT/slow/ssh"
 
 ## open-node
 #: no-farm
-FARM_NODE_OPEN=true serve farm node --data data --listen 127.0.0.1:0 --raft 127.0.0.1:0 --http off --label zone=west
+serve farm node --open --data data --listen 127.0.0.1:0 --raft 127.0.0.1:0 --http off --label zone=west
 export FARM_ADDR=$(sed -n 's/^ready .*api=\([^ ]*\).*/\1/p' "$LOG")
 farm exec c 'n++; n' 2>/dev/null || farm exec c 'n := 1; n'
 farm submit --label zone=west -c '"west"'
