@@ -175,13 +175,16 @@ func exists(path string) bool {
 	return err == nil
 }
 
+// storedData is the folder with the data of earlier releases, which is no part of the source.
+const storedData = "chaos/compat/testdata/stored"
+
 // Export writes the source of the release to dir.
 func (r Release) Export(ctx context.Context, dir string) error {
 	top, err := git(ctx, "rev-parse", "--show-toplevel") // git archives only the current folder
 	if err != nil {
 		return err
 	}
-	archive, err := git(ctx, "-C", strings.TrimSpace(top.String()), "archive", "--format=tar", r.commit)
+	archive, err := git(ctx, "-C", strings.TrimSpace(top.String()), "archive", "--format=tar", r.commit, ":(exclude)"+storedData)
 	if err != nil {
 		return err
 	}
