@@ -3,12 +3,9 @@ package compat
 import (
 	"fmt"
 	"go/ast"
-	"go/parser"
 	"go/token"
 	"go/types"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -24,7 +21,9 @@ import (
 const apiFile = "testdata/api.txt"
 
 // publicPackages lists the packages whose names can be guarded.
-var publicPackages = []string{".", "./backup", "./coord", "./embedded", "./farmtest", "./localfarm", "./tasks", "./tasks/taskstest"}
+var publicPackages = []string{
+	".", "./backup", "./coord", "./embedded", "./farmtest", "./localfarm", "./tasks", "./tasks/export", "./tasks/taskstest",
+}
 
 // changedOnPurpose lists the guarded names that have changed or gone. Each entry says why no
 // program can break, or names the upgrade step in CHANGELOG.md. A new release empties the list.
@@ -33,11 +32,12 @@ var changedOnPurpose = map[string]string{}
 // Each name that the manual or the examples of the last release show still has its declaration.
 func TestReleasedAPI(t *testing.T) {
 	tier.Gate(t)
+	t.Parallel()
 	header, list, _ := strings.Cut(string(readFile(t, apiFile)), "\n")
 	if header != apiHeader() {
 		t.Fatalf("%s is not about release %s: run go test ./chaos/compat -run WriteAPI -write-api", apiFile, released.Last.Version)
 	}
-	found := breaks(list, loadAPI(t, "../.."))
+	found := breaks(list, describeAPI(loadCompiled(t)))
 	for _, name := range slices.Sorted(maps.Keys(found)) {
 		if changedOnPurpose[name] == "" {
 			t.Errorf("programs that follow the manual of release %s can break: %s %s", released.Last.Version, name, found[name])
@@ -90,10 +90,20 @@ type exported struct {
 	deprecated  bool
 }
 
-// loadAPI returns the library of the module in dir.
-func loadAPI(t *testing.T, dir string) library {
+// loadCompiled returns the public packages of this version from Go's build cache.
+func loadCompiled(t *testing.T) []*packages.Package {
 	t.Helper()
-	loaded := loadSource(t, dir, false, publicPackages...)
+	config := &packages.Config{Context: t.Context(), Dir: "../..", Mode: packages.NeedName | packages.NeedTypes}
+	loaded, err := packages.Load(config, publicPackages...)
+	if err != nil || packages.PrintErrors(loaded) > 0 {
+		t.Fatalf("the public packages do not load: %v", err)
+	}
+	return loaded
+}
+
+// describeAPI returns the library of the public packages. Only their source shows which names are
+// deprecated.
+func describeAPI(loaded []*packages.Package) library {
 	slices.SortFunc(loaded, func(a, b *packages.Package) int { return strings.Compare(a.Name, b.Name) })
 	d, deprecated, all := newDescriber(loaded), deprecatedPlaces(loaded), library{}
 	for _, p := range loaded {
@@ -135,45 +145,6 @@ func deprecatedPlaces(loaded []*packages.Package) map[token.Position]bool {
 		}
 	}
 	return places
-}
-
-// loadSource checks the types of packages from their source, which is faster than compiling them.
-// Only the examples keep the bodies of their functions.
-func loadSource(t *testing.T, dir string, withTests bool, patterns ...string) []*packages.Package {
-	t.Helper()
-	examples, err := filepath.Abs(filepath.Join(dir, "examples"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	parse := func(files *token.FileSet, name string, source []byte) (*ast.File, error) {
-		f, err := parser.ParseFile(files, name, source, parser.SkipObjectResolution|parser.ParseComments)
-		if err != nil || strings.HasPrefix(name, examples) {
-			return f, err
-		}
-		for _, d := range f.Decls {
-			if fn, ok := d.(*ast.FuncDecl); ok {
-				fn.Body = nil
-			}
-		}
-		return f, nil
-	}
-	config := &packages.Config{
-		Context: t.Context(), Dir: dir, Env: append(os.Environ(), "CGO_ENABLED=0"), Tests: withTests, ParseFile: parse,
-		Mode: packages.NeedName | packages.NeedTypes | packages.NeedSyntax | packages.NeedImports | packages.NeedDeps | packages.NeedTypesInfo,
-	}
-	loaded, err := packages.Load(config, patterns...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, p := range loaded {
-		for _, err := range p.Errors {
-			// Imports are unused without the bodies of functions.
-			if !strings.HasSuffix(err.Msg, "and not used") && !strings.Contains(err.Msg, "body") {
-				t.Fatalf("%s: %v", p.PkgPath, err)
-			}
-		}
-	}
-	return loaded
 }
 
 // describer writes declarations. It has the public name of each type that a public package exports.
@@ -260,7 +231,7 @@ func (d describer) typ(t types.Type) string {
 		if name == "" {
 			name, _, _ = strings.Cut(types.TypeString(t, (*types.Package).Name), "[")
 		}
-		if name == "jsontext.Value" { // the lists of releases have the name of its alias
+		if name == "jsontext.Value" { // users know it by its alias
 			name = "json.RawMessage"
 		}
 		if t.TypeArgs().Len() > 0 {

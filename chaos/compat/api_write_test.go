@@ -2,6 +2,8 @@ package compat
 
 import (
 	"flag"
+	"go/ast"
+	"go/parser"
 	"go/token"
 	"io/fs"
 	"maps"
@@ -11,6 +13,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"golang.org/x/tools/go/packages"
 
 	"farm/internal/released"
 )
@@ -25,7 +29,7 @@ func TestWriteAPI(t *testing.T) {
 	}
 	dir := t.TempDir()
 	needHistory(t, released.Last.Export(t.Context(), dir))
-	api := loadAPI(t, dir)
+	api := describeAPI(loadSource(t, dir, false, publicPackages...))
 	shown := namesInExamples(t, dir, api)
 	for path, code := range codeOfFiles(t, dir) {
 		for name := range api.namesIn(code) {
@@ -47,13 +51,50 @@ func TestWriteAPI(t *testing.T) {
 	}
 }
 
+// loadSource checks the types of packages from their source, which is faster than compiling them.
+// Only the examples keep the bodies of their functions.
+func loadSource(t *testing.T, dir string, withTests bool, patterns ...string) []*packages.Package {
+	t.Helper()
+	examples, err := filepath.Abs(filepath.Join(dir, "examples"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	parse := func(files *token.FileSet, name string, source []byte) (*ast.File, error) {
+		f, err := parser.ParseFile(files, name, source, parser.SkipObjectResolution|parser.ParseComments)
+		if err != nil || strings.HasPrefix(name, examples) {
+			return f, err
+		}
+		for _, d := range f.Decls {
+			if fn, ok := d.(*ast.FuncDecl); ok {
+				fn.Body = nil
+			}
+		}
+		return f, nil
+	}
+	config := &packages.Config{
+		Context: t.Context(), Dir: dir, Env: append(os.Environ(), "CGO_ENABLED=0"), Tests: withTests, ParseFile: parse,
+		Mode: packages.NeedName | packages.NeedTypes | packages.NeedSyntax | packages.NeedImports | packages.NeedDeps | packages.NeedTypesInfo,
+	}
+	loaded, err := packages.Load(config, patterns...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, p := range loaded {
+		for _, err := range p.Errors {
+			// Imports are unused without the bodies of functions.
+			if !strings.HasSuffix(err.Msg, "and not used") && !strings.Contains(err.Msg, "body") {
+				t.Fatalf("%s: %v", p.PkgPath, err)
+			}
+		}
+	}
+	return loaded
+}
+
 // isForUsers reports whether a file belongs to the manual or to an example. The Go files at the top
 // of examples and those in examples/internal only test the pages.
 func isForUsers(path string) bool {
 	switch {
 	case strings.HasPrefix(path, "docs/develop/"), strings.HasPrefix(path, "examples/internal/"):
-		return false
-	case path == "docs/reference/old-releases.md", path == "docs/reference/versions.md":
 		return false
 	case filepath.Dir(path) == "examples":
 		return filepath.Ext(path) == ".md"
@@ -84,7 +125,7 @@ func namesInExamples(t *testing.T, dir string, api library) map[string][]string 
 }
 
 var (
-	codeOfPage = regexp.MustCompile("(?ms)^ *```[^\n]*\n.*?^ *```$|`[^`]+`")
+	codeOfPage = regexp.MustCompile("(?ms)^ *```[^\n]*\n.*?^ *```$|``[^\n]+?``|`[^`]+`")
 	stringOfGo = regexp.MustCompile("`[^`]*`|\"(?:[^\"\\\\\n]|\\\\.)*\"")
 )
 
@@ -123,6 +164,8 @@ var (
 	qualified = regexp.MustCompile(`(\w*)((?:\.[A-Z]\w*)+)`)
 	// unqualified matches the key of a struct literal, and a name at the beginning of a quotation.
 	unqualified = regexp.MustCompile("\\b([A-Z]\\w*):|`\\*?([A-Z]\\w*)[`({\\[.]")
+	// importPath matches the quoted path of a package, such as "farm/tasks/export".
+	importPath = regexp.MustCompile("`[\\w./]+/(\\w+)`")
 )
 
 // namesIn returns the names that some code shows. Its types are unknown, so these rules decide:
@@ -161,6 +204,9 @@ func (l library) namesIn(code string) map[string]bool {
 			members[word] = true
 		}
 	}
+	for _, match := range importPath.FindAllStringSubmatch(code, -1) {
+		packages[match[1]] = true
+	}
 	for _, match := range unqualified.FindAllStringSubmatch(code, -1) {
 		key, quoted := match[1], match[2]
 		members[key+quoted] = true
@@ -178,10 +224,10 @@ func TestNamesInCode(t *testing.T) {
 	api := library{
 		"tasks.Client": {}, "tasks.Client.Run": {declaration: "func(tasks.Task)"}, "tasks.Client.Purge": {},
 		"tasks.Task": {}, "tasks.Task.Retries": {}, "tasks.Task.Keep": {}, "tasks.ErrLimit": {},
-		"tasks.Map": {}, "tasks.Map.Retries": {}, "farm.Send": {}, "farm.Run": {},
+		"tasks.Map": {}, "tasks.Map.Retries": {}, "farm.Send": {}, "farm.Run": {}, "export.Get": {},
 	}
-	got := slices.Sorted(maps.Keys(api.namesIn("c.Run(T{Retries: 1}); farm.Send() `ErrLimit`")))
-	want := []string{"farm.Send", "tasks.Client", "tasks.Client.Run", "tasks.ErrLimit", "tasks.Task", "tasks.Task.Retries"}
+	got := slices.Sorted(maps.Keys(api.namesIn("c.Run(T{Retries: 1}); farm.Send() `ErrLimit` `farm/tasks/export` `Get`")))
+	want := []string{"export.Get", "farm.Send", "tasks.Client", "tasks.Client.Run", "tasks.ErrLimit", "tasks.Task", "tasks.Task.Retries"}
 	if !slices.Equal(got, want) {
 		t.Errorf("the code shows %q, want %q", got, want)
 	}

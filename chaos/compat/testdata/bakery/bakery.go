@@ -1,4 +1,4 @@
-// Bakery uses the library as the manual and the examples of release 0.11 do, and saves and restores a farm.
+// Bakery uses the library as the manual and the examples of release 0.12 do, and saves and restores a farm.
 // Its argument is the farm command.
 package main
 
@@ -42,7 +42,7 @@ func main() {
 	defer cancel()
 	c := must(tasks.Connect(ctx))
 	defer c.Close()
-	for _, part := range []func(context.Context, *tasks.Client){variables, cells, jobs, handlers, methods, copies} {
+	for _, part := range []func(context.Context, *tasks.Client){variables, cells, jobs, handlers, methods, scripts, pipelines, failures, tables, copies} {
 		part(ctx, c)
 	}
 }
@@ -173,18 +173,20 @@ func methods(ctx context.Context, c *tasks.Client) {
 	fmt.Println("baked:", must(bake("rack-2").With(tasks.Task{ID: "bake"}).Call(ctx, c)))
 }
 
-// copies saves a farm inside this program, and restores it as a local farm.
-func copies(ctx context.Context, _ *tasks.Client) {
+// copies saves a farm inside this program, restores one of its namespaces into the main farm, and starts a local farm.
+func copies(ctx context.Context, c *tasks.Client) {
 	inner := must(embedded.Open(ctx, "inner", embedded.Options{}))
 	must(inner.Client().View("safe").Exec(ctx, "Money := 6 * 7"))
 	must(backup.SaveFile(ctx, inner.Client(), "inner.backup"))
 	must(0, inner.Close())
 
 	must(backup.Verify(ctx, must(os.Open("inner.backup"))))
-	must(backup.RestoreLocal(ctx, must(os.Open("inner.backup")), "outer", backup.RestoreOptions{}))
+	must(backup.Restore(ctx, must(os.Open("inner.backup")), "restored", backup.RestoreOptions{KeepTokens: true}))
+	must(backup.RestoreNamespace(ctx, c, must(os.Open("inner.backup")), "safe", backup.NamespaceOptions{}))
 	nodes := must(localfarm.Start(ctx, localfarm.ClusterOptions{Dir: "outer", Binary: os.Args[1], Nodes: 1}))
 	defer nodes.Stop()
-	c := must(nodes.Dial(ctx))
-	defer c.Close()
-	fmt.Println("restored:", len(nodes.Nodes()), must(Money.Get(ctx, c.Namespace("safe"))))
+	local := must(nodes.Dial(ctx))
+	defer local.Close()
+	must(0, Money.Push(ctx, local.View("safe"), 5))
+	fmt.Println("restored:", must(Money.Get(ctx, c.Namespace("safe"))), "local:", len(nodes.Nodes()), must(Money.Get(ctx, local.Namespace("safe"))))
 }
