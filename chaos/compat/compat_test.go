@@ -90,7 +90,7 @@ func startNode(t *testing.T, dir string, env []string, args ...string) *dev {
 func startNodeOf(t *testing.T, binary, dir string, env []string, args ...string) *dev {
 	t.Helper()
 	if len(env) == 0 { // stored farms come with a clock, and must start without a further setting
-		env = []string{"FARM_NODE_OPEN=true"} // the last release would refuse the flag
+		args = append(args, "--open")
 	}
 	return start(t, binary, dir, env, nodeReadyLine, append([]string{"node", "--listen", "127.0.0.1:0", "--raft", "127.0.0.1:0", "--http", "off"}, args...))
 }

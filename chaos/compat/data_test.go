@@ -62,6 +62,7 @@ var releasedData = []struct {
 // The current farm opens the data folders of release 0.1 and continues their tasks.
 func TestReleasedData(t *testing.T) {
 	tier.Gate(t)
+	t.Parallel()
 	archives, err := filepath.Glob("testdata/stored/0.1-*.tar.gz")
 	if err != nil || len(archives) == 0 {
 		t.Fatalf("there are no archives in testdata: %v", err)

@@ -7,15 +7,13 @@
 //
 //	upgrade_test.go   a rolling upgrade from real nodes, under the work of load_test.go
 //	openwork_test.go  the work that a rule of the open feature level changes, in that upgrade
-//	scripts_test.go   scripts that it has begun, and that start again after the upgrade
 //	api_test.go       the Go names that the manual and the examples show, listed in testdata/api.txt
 //	http_test.go      the HTTP routes, and json_test.go the fields of --json
 //	program_test.go   the program testdata/bakery, and repeated commands for stored programs
 //	uses_test.go      generated uses of values and subtasks
 //	oracle/           the scripts of the manual and the help, and the flags
 //
-// defaultloops_test.go runs loops without --store-every with the loops, the client and the worker
-// of that release. The tests of Go values (govalues_test.go, roads_test.go) need only this version.
+// The tests of Go values (govalues_test.go, roads_test.go) need only this version.
 //
 // # Stored data
 //
@@ -33,15 +31,22 @@
 //	0.9-wal.tar.gz        a killed node with loops, recorded steps, far timers, reads and yielded batches
 //	0.10-wal.tar.gz       killed nodes with store intervals, loop histories, named setups, kept failures and a pause
 //	0.11-wal.tar.gz       a killed node with a fast-path run, jobs that take turns, removed IDs and a schedule
+//	0.11-scripts.tar.gz   an open node with scripts that have ended, stopped or been interrupted
+//	0.12-wal.tar.gz       a killed node with receipts, pipelines, default loops, long chunks and arrays
+//	0.12-program.tar.gz   a killed node with unfinished work of each kind for an executable for amd64
 //	*-plain.backup        a backup of the farm of each release from 0.3 on; that of 0.9 also has the
 //	                      chunks of the folder, with an executable for amd64
-//	0.1[01]-killed.tar.gz an open node whose log, but not its state, has the end of a loop
-//	0.11-upgraded.tar.gz  an open node with the whole log of releases 0.10 and 0.11
+//	0.12-program.backup   a backup of that farm, which also has the chunks of its folder
+//	0.1?-killed.tar.gz    an open node whose log, but not its state, has the end of a loop
+//	0.1?-upgraded.tar.gz  an open node with the whole log of that release and of the one before
 //	0.10-three-*.tar.gz   a secured local farm of three nodes with such logs, killed or stopped
 //
 // The keys and tokens in these files exist only for the tests. Never change a file that a release
 // has written. If an archive has Go source with a name that is gone, the test edits its unpacked
 // copy.
+//
+// The tests run in parallel, but only one of them may start the folder of an archive: a node
+// refuses to start while a copy of it runs at its stored address.
 //
 // Every clone has the data of all releases, so keep it small. A farm without a program needs about
 // 0.3 MB in each file, and an executable adds 2.5 MB. So store at most one executable, and leave
@@ -49,8 +54,9 @@
 //
 // # At each release
 //
-//  1. Let the released binary write a folder and a backup with its new kinds of records, and a
-//     folder that was killed right after a result. Add them with their tests.
+//  1. Let the released binary write a folder and a backup with its new kinds of records, a
+//     folder that was killed right after a result, and a folder that it has taken over from the
+//     release before. Let it store an executable too. Add them with their tests.
 //  2. Set Last in farm/internal/released.
 //     oracle/examples_test.go names two pages of that release, which may have other names there.
 //  3. Run "go test ./chaos/compat -run WriteAPI -write-api", and read the diff of testdata/api.txt.

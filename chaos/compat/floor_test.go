@@ -20,6 +20,7 @@ import (
 // first entry.
 func TestThreeNodesBelowTheFloor(t *testing.T) {
 	tier.Gate(t)
+	t.Parallel()
 	for _, end := range []string{"killed", "stopped"} {
 		t.Run(end, func(t *testing.T) {
 			stored := unpackSecured(t, "testdata/stored/0.10-three-"+end+".tar.gz", time.Minute)
@@ -36,6 +37,7 @@ func TestThreeNodesBelowTheFloor(t *testing.T) {
 // A backup of the killed nodes contains the entries that their states lack.
 func TestBackupOfThreeNodesBelowTheFloor(t *testing.T) {
 	tier.Gate(t)
+	t.Parallel()
 	stored := unpackSecured(t, "testdata/stored/0.10-three-killed.tar.gz", time.Minute)
 	stored.mustRun(t, "backup", "--data", ".farm", "tails.backup")
 	stored.mustRun(t, "restore", "--data", "restored", "--keep-tokens", "tails.backup")

@@ -81,7 +81,7 @@ func testCellResults(u goUser) {
 	wantResult(u, pointSource+"func two() (a, b point) { return point{1, 2}, point{3, 4} }; two()", []point{{1, 2}, {3, 4}})
 	wantResult(u, `import a "ns/vm-a"; a.p`, point{3, 4})
 
-	// A worker of release 0.11 sends only JSON, and the form for people.
+	// A result that release 0.11 has stored has only JSON, and the form for people.
 	var old []point
 	u.ok((&tasks.Info{Kind: "cell", Value: []byte("[{}]"), Shown: `[{"x":1,"y":2}]`}).Decode(&old))
 	u.equal(old, []point{{1, 2}})

@@ -103,6 +103,7 @@ func (s *shade) UnmarshalText(b []byte) error {
 	return nil
 }
 
+// This test is not parallel, because it measures the allocations of the process, and reads its log.
 func TestGoValues(t *testing.T) {
 	tier.Gate(t)
 	c, err := tasks.Dial(t.Context(), startNode(t, t.TempDir(), nil, "--data", "data", "--slots", "2", "--allow", "programs").addrs)

@@ -25,8 +25,8 @@ func buildVariant(t *testing.T, flags ...string) string {
 	return binary
 }
 
-// traveller declares a namespace with values that Go 1.27 represents differently. Each call of step
-// uses and changes all of them.
+// traveller declares a namespace with values whose form depends on the version of Go. Each call of
+// step uses and changes all of them.
 const traveller = `import ("bufio"; "bytes"; "compress/gzip"; "encoding/json"; "fmt"; "hash/crc32"; "io"; "math/rand"; "strings")
 type M map[string]int
 type W struct { E json.Encoder; N int; R json.RawMessage; U *json.UnmarshalTypeError }
@@ -51,10 +51,12 @@ func step() string {
 	return fmt.Sprintf("%d %v %T %v %q %d", w.N, m, held, w.R, out.String(), sum.Sum32())
 }`
 
-// TestMixedGoVersions moves namespaces between nodes of the last release, whose cells are Go 1.26,
-// and of this build. They must give the same results as namespaces that stay on the release.
+// TestMixedGoVersions moves namespaces between nodes of the last release, whose cells can have an
+// older version of Go, and of this build. They must give the same results as namespaces that stay
+// on the release.
 func TestMixedGoVersions(t *testing.T) {
 	tier.Nightly(t)
+	t.Parallel()
 	m := startMixed(t)
 	m.upgrade(newNode)
 
@@ -87,46 +89,14 @@ func TestMixedGoVersions(t *testing.T) {
 			}
 		}
 	}
-
-	m.checkCodeOfGo127()
 	m.compare()
-}
-
-// checkCodeOfGo127 checks that the last release refuses what only Go 1.27 has, and leaves it in the
-// namespace.
-func (m *mixed) checkCodeOfGo127() {
-	const counter = `type A struct{ N int }; type B struct{ A }; n := 0; `
-	declarations := map[string]string{
-		"method":   `func (a A) Plus[T ~int](k T) T { return T(a.N) + k }; func f(k int) int { return A{1}.Plus(k) }`,
-		"value":    `import "math/rand/v2"; draw := rand.New(rand.NewPCG(1, 2)).N[int]; func f(k int) int { return k + 1 + draw(1) }`,
-		"key":      `func f(k int) int { return B{N: k + 1}.N }`,
-		"function": `import "strings"; cut := strings.CutLast; func f(k int) int { a, _, _ := cut("a/b", "/"); return k + len(a) }`,
-	}
-	m.on(newNode, func() {
-		for name, source := range declarations {
-			m.expect(name, counter+source+"; n = f(n); n", "1")
-		}
-	})
-	m.on(oldNode, func() {
-		for name := range declarations {
-			_, err := m.Run(m.ctx, tasks.Task{Namespace: name, Source: "n = f(n)"})
-			if err == nil {
-				m.t.Errorf("%s: the last release has run code of Go 1.27", name)
-			}
-			m.note("%s: %v", name, err)
-		}
-	})
-	m.on(newNode, func() {
-		for name := range declarations {
-			m.expect(name, "n = f(n); n", "2")
-		}
-	})
 }
 
 // TestUnknownGoVersion runs a build in which a standard type differs from the stored one, as it can
 // in a later Go version.
 func TestUnknownGoVersion(t *testing.T) {
 	tier.Nightly(t)
+	t.Parallel()
 	const codec = "farm/internal/value/codec"
 	binary := buildVariant(t, "-ldflags", fmt.Sprintf("-s -w -X '%s.privateLayouts=bytes.Buffer {}'", codec))
 	ctx, cancel := context.WithTimeout(t.Context(), mixedLimit)

@@ -6,7 +6,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"farm/internal/released"
@@ -19,12 +21,14 @@ const documentedProgram = "testdata/bakery"
 // The program compiles with this version, and prints the same text as with the last release.
 func TestDocumentedProgram(t *testing.T) {
 	tier.Gate(t)
+	t.Parallel()
 	checkDocumentedProgram(t, buildDocumentedProgram(t), current, current)
 }
 
 // The tests of that program pass with the packages taskstest and farmtest of this version.
 func TestDocumentedProgramsTests(t *testing.T) {
 	tier.Nightly(t)
+	t.Parallel()
 	goInModule(t, documentedProgram, "test", "-count=1", "-vet=off", ".")
 }
 
@@ -32,6 +36,7 @@ func TestDocumentedProgramsTests(t *testing.T) {
 // a worker.
 func TestDocumentedProgramBesideTheRelease(t *testing.T) {
 	tier.Nightly(t)
+	t.Parallel()
 	old := releaseBinary(t)
 	t.Run("farm of the release", func(t *testing.T) { checkDocumentedProgram(t, buildDocumentedProgram(t), old, current) })
 	t.Run("library of the release", func(t *testing.T) {
@@ -43,7 +48,7 @@ func TestDocumentedProgramBesideTheRelease(t *testing.T) {
 
 func buildDocumentedProgram(t *testing.T) string {
 	program := filepath.Join(t.TempDir(), "program")
-	goInModule(t, documentedProgram, "build", "-ldflags=-s -w", "-o", program, ".")
+	goInModule(t, documentedProgram, "run", "-exec", "cp -f", ".", program)
 	return program
 }
 
@@ -75,6 +80,7 @@ func main() {}
 // repeats their commands, although it compiles another executable from the same source.
 func TestRepeatedCommandsOfTheRelease(t *testing.T) {
 	tier.Gate(t)
+	t.Parallel()
 	needConfinement(t)
 	old := releaseBinary(t)
 	stopped := &dev{dir: t.TempDir()}
@@ -120,12 +126,17 @@ func TestRepeatedCommandsOfTheRelease(t *testing.T) {
 	}
 }
 
-// buildProgram compiles a package or a list of files with the current library, and returns the path
-// of the program.
-func buildProgram(t *testing.T, source ...string) string {
+// building lets one test at a time build a program, so that a second one finds it in Go's cache.
+var building sync.Mutex
+
+// buildProgram compiles a list of files with the current library, and returns the path of the
+// program. Like localfarm.Build, it uses "go run", which keeps the linked program in the cache.
+func buildProgram(t *testing.T, files ...string) string {
 	t.Helper()
-	program := filepath.Join(t.TempDir(), filepath.Base(source[0]))
-	line := append([]string{"build", "-ldflags=-s -w", "-o", program}, source...)
+	building.Lock()
+	defer building.Unlock()
+	program := filepath.Join(t.TempDir(), "program")
+	line := slices.Concat([]string{"run", "-exec", "cp -f"}, files, []string{program})
 	if out, err := exec.CommandContext(t.Context(), "go", line...).CombinedOutput(); err != nil {
 		t.Fatalf("build: %v\n%s", err, out)
 	}

@@ -60,6 +60,7 @@ var expectedWarnings = regexp.MustCompile(`(?m)^.* WARN farm: a \S+ has slices t
 // Go is the oracle.
 func TestValueRoads(t *testing.T) {
 	tier.Nightly(t)
+	t.Parallel()
 	program := buildProgram(t, writeRoads(t)...)
 	farm := startNode(t, t.TempDir(), nil, "--data", "data", "--slots", "3")
 	out, err := farm.program(t, program).CombinedOutput()

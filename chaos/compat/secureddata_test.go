@@ -77,6 +77,7 @@ const anything = "(anything)"
 // The current farm opens the secured data folders of release 0.2 and continues their tasks.
 func TestSecuredData(t *testing.T) {
 	tier.Gate(t)
+	t.Parallel()
 	for _, store := range []string{"wal", "boltdb"} {
 		t.Run(store, func(t *testing.T) {
 			farm := unpackSecured(t, "testdata/stored/0.2-"+store+".tar.gz", time.Minute)
@@ -89,6 +90,7 @@ func TestSecuredData(t *testing.T) {
 // The current farm restores the backups of release 0.2, as a whole and by namespace.
 func TestReleasedBackups(t *testing.T) {
 	tier.Gate(t)
+	t.Parallel()
 	for name, key := range map[string]args{"plain": nil, "encrypted": {"--key", "backup.key"}} {
 		t.Run(name, func(t *testing.T) {
 			file, err := filepath.Abs("testdata/stored/0.2-" + name + ".backup")
@@ -132,6 +134,14 @@ func madeAt(t *testing.T, dir string) time.Time {
 		t.Fatal(err)
 	}
 	return made
+}
+
+const day = 24 * time.Hour
+
+// moveClock lets the next start of a stored farm happen some time after its data was made.
+func (d *dev) moveClock(t *testing.T, later time.Duration) {
+	t.Helper()
+	d.env = append(d.env, clock.Variable+"="+clockAt(t, madeAt(t, d.dir).Add(later)))
 }
 
 func checkSecuredData(t *testing.T, farm *dev) {

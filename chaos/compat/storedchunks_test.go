@@ -22,33 +22,28 @@ const (
 // log.
 func TestStoredChunks(t *testing.T) {
 	tier.Gate(t)
+	t.Parallel()
 	needConfinement(t)
 	farm := unpackSecured(t, storedChunksFolder, 15*time.Minute)
 	farm.mustRun(t, "verify", ".farm/n1")
-	checkStoredChunks(t, startDev(t, farm.dir, farm.env, "-n", "1", "--slots", "2"))
+	start := func(t *testing.T) *dev { return startDev(t, farm.dir, farm.env, "-n", "1", "--slots", "2") }
+	t.Run("on the same day", func(t *testing.T) { checkStoredChunks(t, start(t)) })
+	farm.moveClock(t, 9*day)
+	t.Run("nine days later", func(t *testing.T) { checkStoredRetention(t, start(t)) })
 }
 
 // The current farm does the same with the backup of that release.
 func TestStoredChunksInABackup(t *testing.T) {
 	tier.Gate(t)
+	t.Parallel()
 	needConfinement(t)
-	file, err := filepath.Abs(storedChunksBackup)
-	if err != nil {
-		t.Fatal(err)
-	}
 	farm := unpackSecured(t, storedChunksFolder, 15*time.Minute) // it has the tokens and the script
-	if err := os.RemoveAll(filepath.Join(farm.dir, ".farm/n1")); err != nil {
-		t.Fatal(err)
-	}
-	farm.mustRun(t, "restore", "--data", "restored", "--keep-tokens", file)
+	farm.replaceByBackup(t, storedChunksBackup)
 	checkStoredChunks(t, startNode(t, farm.dir, farm.env, append(allowAll(t), "--data", "restored", "--slots", "2")...))
 }
 
-// The tasks of that release expire by their own periods.
-func TestStoredRetention(t *testing.T) {
-	tier.Gate(t)
-	farm := unpackSecured(t, storedChunksFolder, 9*24*time.Hour)
-	farm = startDev(t, farm.dir, farm.env, "-n", "1")
+// checkStoredRetention checks that the stored tasks expire by their own periods.
+func checkStoredRetention(t *testing.T, farm *dev) {
 	deadline := time.Now().Add(2 * commandTimeout)
 	for _, id := range []string{"plain", "brief", "parked"} {
 		for farm.command(t, "task", "show", id).Run() == nil {

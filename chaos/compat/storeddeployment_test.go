@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/base/clock"
 	"farm/internal/testutil/tier"
 )
 
@@ -25,6 +24,7 @@ const (
 // deploys over them.
 func TestStoredDeployment(t *testing.T) {
 	tier.Gate(t)
+	t.Parallel()
 	farm := unpackDeployment(t, storedDeploymentFolder)
 	farm.mustRun(t, "verify", ".farm/n1")
 	checkStoredDeployment(t, farm, func(t *testing.T) *dev {
@@ -35,6 +35,7 @@ func TestStoredDeployment(t *testing.T) {
 // The current farm does the same with the backup of that release.
 func TestStoredDeploymentInABackup(t *testing.T) {
 	tier.Gate(t)
+	t.Parallel()
 	farm := unpackDeployment(t, storedDeploymentFolder) // it has the tokens and the programs
 	farm.replaceByBackup(t, storedDeploymentBackup)
 	checkStoredDeployment(t, farm, func(t *testing.T) *dev {
@@ -42,25 +43,40 @@ func TestStoredDeploymentInABackup(t *testing.T) {
 	})
 }
 
-// replaceByBackup removes the data of an unpacked node, and restores a backup to the folder
+// replaceByBackup removes the data of an unpacked local farm, and restores a backup to the folder
 // "restored".
 func (d *dev) replaceByBackup(t *testing.T, backup string) {
+	t.Helper()
+	if err := os.RemoveAll(filepath.Join(d.dir, ".farm/n1")); err != nil {
+		t.Fatal(err)
+	}
+	d.restoreOver(t, "restored", backup)
+}
+
+// restoreOver removes a data folder, and restores a backup in its place.
+func (d *dev) restoreOver(t *testing.T, data, backup string) {
 	t.Helper()
 	file, err := filepath.Abs(backup)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.RemoveAll(filepath.Join(d.dir, ".farm/n1")); err != nil {
+	if err := os.RemoveAll(filepath.Join(d.dir, data)); err != nil {
 		t.Fatal(err)
 	}
-	d.mustRun(t, "restore", "--data", "restored", "--keep-tokens", file)
+	d.mustRun(t, "restore", "--data", data, "--keep-tokens", file)
 }
 
-func unpackDeployment(t *testing.T, archive string) *dev {
+// needStoredExecutables skips the test if this machine cannot run the executables of releases.
+func needStoredExecutables(t *testing.T) {
+	t.Helper()
 	needConfinement(t)
 	if runtime.GOARCH != "amd64" {
 		t.Skip("the stored executables are for amd64")
 	}
+}
+
+func unpackDeployment(t *testing.T, archive string) *dev {
+	needStoredExecutables(t)
 	return unpackSecured(t, archive, 15*time.Minute)
 }
 
@@ -75,7 +91,7 @@ func checkStoredDeployment(t *testing.T, stopped *dev, start func(*testing.T) *d
 		checkStoredService(t, farm, service)
 		farm.mustRun(t, "backup", "new.backup")
 	})
-	stopped.env = append(stopped.env, clock.Variable+"="+clockAt(t, madeAt(t, stopped.dir).Add(9*24*time.Hour)))
+	stopped.moveClock(t, 9*day)
 	t.Run("nine days later", func(t *testing.T) {
 		farm := start(t)
 		serveHandlers(t, farm, service)

@@ -2,13 +2,10 @@ package compat
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
-	"farm/internal/base/clock"
 	"farm/internal/testutil/tier"
 )
 
@@ -26,6 +23,7 @@ const (
 // schedule.
 func TestStoredFastPaths(t *testing.T) {
 	tier.Gate(t)
+	t.Parallel()
 	farm := unpackWithSecret(t, storedFastPathsFolder)
 	farm.mustRun(t, "verify", "n1")
 	checkStoredFastPaths(t, farm)
@@ -34,15 +32,9 @@ func TestStoredFastPaths(t *testing.T) {
 // The current farm does the same with the backup of that release.
 func TestStoredFastPathsInABackup(t *testing.T) {
 	tier.Gate(t)
+	t.Parallel()
 	farm := unpackWithSecret(t, storedFastPathsFolder) // it has the secret and the sources
-	backup, err := filepath.Abs(storedFastPathsBackup)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := os.RemoveAll(filepath.Join(farm.dir, "n1")); err != nil {
-		t.Fatal(err)
-	}
-	farm.mustRun(t, "restore", "--data", "n1", "--keep-tokens", backup)
+	farm.restoreOver(t, "n1", storedFastPathsBackup)
 	checkStoredFastPaths(t, farm)
 }
 
@@ -68,8 +60,7 @@ func checkStoredFastPaths(t *testing.T, stopped *dev) {
 			prints("new backup", anything, "backup", "new.backup"),
 		})
 	})
-	later := madeAt(t, stopped.dir).Add(9 * 24 * time.Hour)
-	stopped.env = append(stopped.env, clock.Variable+"="+clockAt(t, later))
+	stopped.moveClock(t, 9*day)
 	t.Run("nine days later", func(t *testing.T) {
 		farm := start(t)
 		farm.follow(t, []step{
@@ -103,11 +94,7 @@ const seriesTemplate = "{{range .series}}{{.round}}:{{.value}} {{end}}"
 
 // hasSquares returns a step that checks the results of a job for the numbers 1 to count.
 func hasSquares(job string, count int) step {
-	squares := make([]string, count)
-	for i := range squares {
-		squares[i] = fmt.Sprint((i + 1) * (i + 1))
-	}
-	return prints("results", strings.Join(squares, "\n"), "job", "results", job)
+	return prints("results", series(count, "\n", func(n int) any { return n * n }), "job", "results", job)
 }
 
 // checkStoredTurns checks the work that was running or waiting for a slot.

@@ -2,14 +2,12 @@ package compat
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"farm/internal/base/clock"
 	"farm/internal/testutil/tier"
 )
 
@@ -26,6 +24,7 @@ const (
 // steps and jobs.
 func TestStoredIntervals(t *testing.T) {
 	tier.Gate(t)
+	t.Parallel()
 	farm := unpackWithSecret(t, storedIntervalsFolder)
 	for _, data := range []string{"n1", "paused", "resumed"} {
 		farm.mustRun(t, "verify", data)
@@ -46,17 +45,10 @@ func TestStoredIntervals(t *testing.T) {
 // The current farm does the same with the backups of that release.
 func TestStoredIntervalsInABackup(t *testing.T) {
 	tier.Gate(t)
+	t.Parallel()
 	farm := unpackWithSecret(t, storedIntervalsFolder) // it has the secret and the backup of the paused farm
-	backup, err := filepath.Abs(storedIntervalsBackup)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for data, file := range map[string]string{"n1": backup, "paused": "paused.backup"} {
-		if err := os.RemoveAll(filepath.Join(farm.dir, data)); err != nil {
-			t.Fatal(err)
-		}
-		farm.mustRun(t, "restore", "--data", data, "--keep-tokens", file)
-	}
+	farm.restoreOver(t, "n1", storedIntervalsBackup)
+	farm.restoreOver(t, "paused", filepath.Join(farm.dir, "paused.backup"))
 	checkStoredPause(t, farm)
 	checkStoredLab(t, farm)
 }
@@ -70,8 +62,8 @@ func unpackWithSecret(t *testing.T, archive string) *dev {
 }
 
 // startFolder runs a node with one of the unpacked data folders until the test ends.
-func (d *dev) startFolder(t *testing.T, data string) *dev {
-	farm := startNode(t, d.dir, d.env, "--data", data, "--slots", "2")
+func (d *dev) startFolder(t *testing.T, data string, flags ...string) *dev {
+	farm := startNode(t, d.dir, d.env, append(flags, "--data", data, "--slots", "2")...)
 	if data != "paused" { // it can come from a backup
 		farm.mustRun(t, "restore", "--unpause")
 	}
@@ -107,8 +99,7 @@ func checkStoredLab(t *testing.T, stopped *dev) {
 		checkStoredEngines(t, farm)
 		farm.mustRun(t, "backup", "new.backup")
 	})
-	later := madeAt(t, stopped.dir).Add(9 * 24 * time.Hour)
-	stopped.env = append(stopped.env, clock.Variable+"="+clockAt(t, later))
+	stopped.moveClock(t, 9*day)
 	t.Run("nine days later", func(t *testing.T) { checkLabAfterItsRetention(t, stopped.startFolder(t, "n1")) })
 }
 

@@ -23,6 +23,7 @@ const (
 // The current farm opens the data folder of release 0.4, and continues its jobs by their rules.
 func TestStoredJobs(t *testing.T) {
 	tier.Gate(t)
+	t.Parallel()
 	farm := unpackStoredJobs(t)
 	farm.mustRun(t, "verify", ".farm/n1")
 	checkStoredJobs(t, startDev(t, farm.dir, farm.env, "-n", "1"))
@@ -31,12 +32,9 @@ func TestStoredJobs(t *testing.T) {
 // The current farm does the same with the backup of that release.
 func TestStoredJobsInABackup(t *testing.T) {
 	tier.Gate(t)
-	file, err := filepath.Abs(storedJobsBackup)
-	if err != nil {
-		t.Fatal(err)
-	}
+	t.Parallel()
 	farm := unpackStoredJobs(t) // it has the token and the input files
-	farm.mustRun(t, "restore", "--data", "restored", "--keep-tokens", file)
+	farm.replaceByBackup(t, storedJobsBackup)
 	checkStoredJobs(t, startNode(t, farm.dir, farm.env, append(allowAll(t), "--data", "restored")...))
 }
 

@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/base/clock"
 	"farm/internal/testutil/tier"
 )
 
@@ -25,8 +24,9 @@ const (
 // batches, and deploys over its executable.
 func TestStoredLoops(t *testing.T) {
 	tier.Gate(t)
+	t.Parallel()
 	farm := unpackDeployment(t, storedLoopsFolder)
-	farm.takeChunksFrom(t, storedLoopsBackup)
+	farm.takeChunksFrom(t, ".farm/n1", storedLoopsBackup)
 	farm.mustRun(t, "verify", ".farm/n1")
 	checkStoredClub(t, farm, ".farm/n1")
 }
@@ -34,6 +34,7 @@ func TestStoredLoops(t *testing.T) {
 // The current farm does the same with the backup of that release.
 func TestStoredLoopsInABackup(t *testing.T) {
 	tier.Gate(t)
+	t.Parallel()
 	farm := unpackDeployment(t, storedLoopsFolder) // it has the tokens and the source
 	farm.replaceByBackup(t, storedLoopsBackup)
 	checkStoredClub(t, farm, "restored")
@@ -42,16 +43,11 @@ func TestStoredLoopsInABackup(t *testing.T) {
 // takeChunksFrom completes an unpacked node whose archive lacks the files of its chunks, so that
 // the repository has the executable only once. The name of such a file is the hash of its
 // content, so the node gets exactly the files that the release has written.
-func (d *dev) takeChunksFrom(t *testing.T, backup string) {
+func (d *dev) takeChunksFrom(t *testing.T, data, backup string) {
 	t.Helper()
-	file, err := filepath.Abs(backup)
-	if err != nil {
-		t.Fatal(err)
-	}
-	restored := filepath.Join(t.TempDir(), "restored")
-	d.mustRun(t, "restore", "--data", restored, "--keep-tokens", file)
-	chunks := os.DirFS(filepath.Join(restored, "chunks"))
-	if err := os.CopyFS(filepath.Join(d.dir, ".farm/n1/chunks"), chunks); err != nil {
+	d.restoreOver(t, "with-chunks", backup)
+	chunks := os.DirFS(filepath.Join(d.dir, "with-chunks", "chunks"))
+	if err := os.CopyFS(filepath.Join(d.dir, data, "chunks"), chunks); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -73,13 +69,12 @@ func checkStoredClub(t *testing.T, stopped *dev, data string) {
 		farm.mustRun(t, "backup", "new.backup")
 		checkDeployingOverClub(t, farm)
 	})
-	later := madeAt(t, stopped.dir).Add(9 * 24 * time.Hour)
-	stopped.env = append(stopped.env, clock.Variable+"="+clockAt(t, later))
+	stopped.moveClock(t, 9*day)
 	t.Run("nine days later", func(t *testing.T) { checkClubAfterItsRetention(t, start(t)) })
 }
 
-// reports returns a step that reads a member of the club. The report begins with the number of the
-// executable, which is 1 for the stored one.
+// reports returns a step that reads the report of a deployed object. That of a member of the club
+// begins with the number of the executable, which is 1 for the stored one.
 func reports(what, want, member string) step {
 	return prints(what, `"`+want+`"`, "call", "--read", member, "Report")
 }
@@ -123,7 +118,6 @@ func checkStoredSources(t *testing.T, farm *dev) {
 
 // checkStoredFarTimers checks the start times of timers, of which one was cancelled.
 func checkStoredFarTimers(t *testing.T, farm *dev) {
-	const day = 24 * time.Hour
 	farm.mustRun(t, "task", "retry", "mistake/1")
 	for id, days := range map[string]int{"far/1": 18262, "unnamed/1": 3650, "mistake/1": 5} {
 		due, err := time.Parse(time.RFC3339Nano, farm.mustRun(t, "task", "show", "-o", "{{.not_before}}", id))

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/base/clock"
 	"farm/internal/testutil/tier"
 )
 
@@ -22,6 +21,7 @@ const (
 // steps, and deploys over its service.
 func TestStoredReplies(t *testing.T) {
 	tier.Gate(t)
+	t.Parallel()
 	farm := unpackDeployment(t, storedRepliesFolder)
 	farm.mustRun(t, "verify", ".farm/n1")
 	checkStoredShop(t, farm, func(t *testing.T) *dev {
@@ -32,6 +32,7 @@ func TestStoredReplies(t *testing.T) {
 // The current farm does the same with the backup of that release.
 func TestStoredRepliesInABackup(t *testing.T) {
 	tier.Gate(t)
+	t.Parallel()
 	farm := unpackDeployment(t, storedRepliesFolder) // it has the tokens and the source
 	farm.replaceByBackup(t, storedRepliesBackup)
 	checkStoredShop(t, farm, func(t *testing.T) *dev {
@@ -52,8 +53,7 @@ func checkStoredShop(t *testing.T, stopped *dev, start func(*testing.T) *dev) {
 		farm.mustRun(t, "backup", "new.backup")
 		checkDeployingOverShop(t, farm)
 	})
-	later := madeAt(t, stopped.dir).Add(9 * 24 * time.Hour)
-	stopped.env = append(stopped.env, clock.Variable+"="+clockAt(t, later))
+	stopped.moveClock(t, 9*day)
 	t.Run("nine days later", func(t *testing.T) { checkShopAfterItsTimers(t, start(t)) })
 }
 

@@ -1,7 +1,6 @@
 package compat
 
 import (
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -24,29 +23,34 @@ const (
 // and its waiting handlers.
 func TestStoredState(t *testing.T) {
 	tier.Gate(t)
+	t.Parallel()
 	needConfinement(t)
 	farm := unpackSecured(t, storedStateFolder, 15*time.Minute)
 	farm.mustRun(t, "verify", ".farm/n1")
-	checkStoredState(t, startDev(t, farm.dir, farm.env, "-n", "1", "--slots", "2"))
+	service := buildStoredService(t, filepath.Join(farm.dir, "service/main.go"))
+	start := func(t *testing.T) *dev { return startDev(t, farm.dir, farm.env, "-n", "1", "--slots", "2") }
+	t.Run("on the same day", func(t *testing.T) { checkStoredState(t, start(t), service) })
+	farm.moveClock(t, 3*day)
+	t.Run("three days later", func(t *testing.T) {
+		farm := start(t)
+		serveHandlers(t, farm, service)
+		farm.follow(t, []step{prints("handler that waits for a time", `"overdue"`, "task", "wait", "collect-customer-bob")})
+	})
 }
 
 // The current farm does the same with the backup of that release.
 func TestStoredStateInABackup(t *testing.T) {
 	tier.Gate(t)
+	t.Parallel()
 	needConfinement(t)
-	file, err := filepath.Abs(storedStateBackup)
-	if err != nil {
-		t.Fatal(err)
-	}
 	farm := unpackSecured(t, storedStateFolder, 15*time.Minute) // it has the tokens and the programs
-	if err := os.RemoveAll(filepath.Join(farm.dir, ".farm/n1")); err != nil {
-		t.Fatal(err)
-	}
-	farm.mustRun(t, "restore", "--data", "restored", "--keep-tokens", file)
-	checkStoredState(t, startNode(t, farm.dir, farm.env, append(allowAll(t), "--data", "restored", "--slots", "2")...))
+	farm.replaceByBackup(t, storedStateBackup)
+	service := buildStoredService(t, filepath.Join(farm.dir, "service/main.go"))
+	checkStoredState(t, farm.startFolder(t, "restored", allowAll(t)...), service)
 }
 
-// The methods of a program continue with the fields that this release has stored.
+// The methods of a program continue with the fields that this release has stored. The test is
+// not parallel, because a node refuses to start while a copy of it runs at its stored address.
 func TestStoredFieldsOfMethods(t *testing.T) {
 	tier.Nightly(t)
 	needConfinement(t)
@@ -64,17 +68,7 @@ func TestStoredFieldsOfMethods(t *testing.T) {
 	}
 }
 
-// A handler that has waited for a time since that release runs when the time has come.
-func TestStoredWaitEnds(t *testing.T) {
-	tier.Gate(t)
-	farm := unpackSecured(t, storedStateFolder, 3*24*time.Hour)
-	service := buildStoredService(t, filepath.Join(farm.dir, "service/main.go"))
-	farm = startDev(t, farm.dir, farm.env, "-n", "1")
-	serveHandlers(t, farm, service)
-	farm.follow(t, []step{prints("handler that waits for a time", `"overdue"`, "task", "wait", "collect-customer-bob")})
-}
-
-func checkStoredState(t *testing.T, farm *dev) {
+func checkStoredState(t *testing.T, farm *dev, service string) {
 	farm.follow(t, []step{
 		prints("patched list and map", `"1000000 3.500001e+06 20000 199980002 2000105"`, "exec", "large", "sum()"),
 		prints("their fork", `"1000000 3 20000 199990007 1999905"`, "exec", "forked", "sum()"),
@@ -93,14 +87,13 @@ func checkStoredState(t *testing.T, farm *dev) {
 		prints("waiting task with long code", "20000", "task", "wait", "long"),
 		prints("converted inputs", "7\n8", "job", "results", "prices"),
 	})
-	checkStoredHandlers(t, farm)
+	checkStoredHandlers(t, farm, service)
 	farm.mustRun(t, "backup", "new.backup")
 }
 
 // checkStoredHandlers checks the declared variables, the waiting handlers and the token of their
 // worker.
-func checkStoredHandlers(t *testing.T, farm *dev) {
-	service := buildStoredService(t, filepath.Join(farm.dir, "service/main.go"))
+func checkStoredHandlers(t *testing.T, farm *dev, service string) {
 	const declared = `[{1 2} {NaN 4} {8 16}] false <nil> 1152921504606846977 [255 0] "\xff"` + "\n"
 	if out, err := farm.program(t, service, "read").CombinedOutput(); err != nil || string(out) != declared {
 		t.Errorf("the declared variables are %q, want %q: %v", out, declared, err)

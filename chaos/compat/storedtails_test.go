@@ -20,8 +20,10 @@ import (
 // loop is only in the log. Both the node and a backup of its folder keep the result.
 func TestStoredTails(t *testing.T) {
 	tier.Gate(t)
-	for _, release := range []string{"0.10", "0.11"} {
+	t.Parallel()
+	for _, release := range []string{"0.10", "0.11", "0.12"} {
 		t.Run(release, func(t *testing.T) {
+			t.Parallel()
 			farm := unpackOpen(t, "testdata/stored/"+release+"-killed.tar.gz")
 			farm.verifyCopy(t)
 			farm.mustRun(t, "backup", "--data", "copy", "tail.backup")
@@ -41,11 +43,20 @@ func TestStoredTails(t *testing.T) {
 	}
 }
 
-// Releases 0.10 and 0.11 have run in the same folder, and its log still begins with the first
-// entry. A node that joins replays all of it, and gets the same state.
+// A release and the one before it have run in the same folder, and its log still begins with the
+// first entry. A node that joins replays all of it, and gets the same state.
 func TestStoredLogForANewNode(t *testing.T) {
 	tier.Gate(t)
-	stopped := unpackOpen(t, "testdata/stored/0.11-upgraded.tar.gz")
+	t.Parallel()
+	for _, release := range []string{"0.11", "0.12"} {
+		t.Run(release, func(t *testing.T) {
+			t.Parallel()
+			checkLogForANewNode(t, unpackOpen(t, "testdata/stored/"+release+"-upgraded.tar.gz"))
+		})
+	}
+}
+
+func checkLogForANewNode(t *testing.T, stopped *dev) {
 	stopped.verifyCopy(t)
 	first := stopped.startFolder(t, "n1")
 	second := startNode(t, stopped.dir, stopped.env, "--data", "n2", "--join", first.addrs, "--slots", "2")

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -62,6 +61,7 @@ var continuedWork = []step{
 // program, and answers the released HTTP routes about them.
 func TestStoredWork(t *testing.T) {
 	tier.Gate(t)
+	t.Parallel()
 	farm := unpackStored(t)
 	farm.mustRun(t, "verify", ".farm/n1")
 	farm = startDev(t, farm.dir, farm.env, "-n", "1")
@@ -72,21 +72,15 @@ func TestStoredWork(t *testing.T) {
 // The current farm does the same with the backup of that release.
 func TestStoredWorkInABackup(t *testing.T) {
 	tier.Gate(t)
-	file, err := filepath.Abs(storedBackup)
-	if err != nil {
-		t.Fatal(err)
-	}
+	t.Parallel()
 	farm := unpackStored(t) // it has the tokens and the input files
-	farm.mustRun(t, "restore", "--data", "restored", "--keep-tokens", file)
+	farm.replaceByBackup(t, storedBackup)
 	checkStoredWork(t, startNode(t, farm.dir, farm.env, append(allowAll(t), "--data", "restored")...))
 }
 
 func unpackStored(t *testing.T) *dev {
 	t.Helper()
-	if runtime.GOARCH != "amd64" {
-		t.Skip("the stored program is for amd64")
-	}
-	needConfinement(t)
+	needStoredExecutables(t)
 	farm := unpackSecured(t, storedFolder, afterBackoff)
 	if err := os.Chmod(filepath.Join(farm.dir, "both"), 0o700); err != nil { // released.Untar keeps no modes
 		t.Fatal(err)

@@ -18,6 +18,7 @@ import (
 // the open level, and its work belongs in worksOfTheOpenLevel.
 func TestRollingUpgrade(t *testing.T) {
 	tier.Gate(t)
+	t.Parallel()
 	needConfinement(t)
 	m := startMixed(t)
 	before, after := side{"old", m.old}, side{"new", current}
@@ -81,5 +82,6 @@ func (m *mixed) checkNoReturn() {
 // The library of this version, with its handlers, works with a node that is not upgraded yet.
 func TestLibraryOnANodeOfTheRelease(t *testing.T) {
 	tier.Nightly(t)
+	t.Parallel()
 	conform.Run(t, startNodeOf(t, releaseBinary(t), t.TempDir(), nil, "--data", "data", "--slots", "4").addrs)
 }

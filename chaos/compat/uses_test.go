@@ -20,19 +20,10 @@ import (
 // corrected lists the wrong results of the last release. Each key is a regular expression for the
 // differences that TestGeneratedUses prints, and its value says why no ordinary use has relied on
 // the result. A new release empties the list.
-var corrected = map[string]string{
-	`\+ refused: .*JSON cannot set the field`:               "the field stayed zero, whatever the earlier task had returned",
-	`\+ refused: .*farm.Input: JSON would drop the field`:   "the subtask got a zero for the field",
-	`\+ refused: .*its MarshalBinary loses the field`:       "the stored value lacked the data of that field",
-	`by cell-result\n- .*\n\+ \d`:                           "the result of a cell has lost unexported fields, types and shared memory",
-	`read by GatherJSON\n- .*\n\+ (\[|\d+ bytes)`:           "the JSON of a variable has lacked its unexported fields",
-	`\+ refused: .*which each reader of the variable would`: "Set has published unexported fields",
-	`\+ refused: .*so it would clear its data`:              "JSON has cleared the data that it lacks",
-	`^not-stored.* by SetJSON .*\n- .*\n\+ .*has no field`:  "SetJSON has dropped a key without a place",
-}
+var corrected = map[string]string{}
 
-// gateUses is the size of a short run, with the seed of the gate.
-var gateUses = usePlan{seed: 1, furtherTrials: 1, chains: 100}
+// usualSeed is the seed of a run without RAPID_SEED.
+const usualSeed = 1
 
 // maxShownDifferences limits the output, because one change can affect hundreds of uses.
 const maxShownDifferences = 30
@@ -40,21 +31,17 @@ const maxShownDifferences = 30
 // Generated uses of values and of subtasks have the same outcome with the library and the farm of
 // this version as with those of the last release.
 func TestGeneratedUses(t *testing.T) {
-	tier.Gate(t)
-	plan := usePlan{
-		seed:          seeds.Chosen(),
-		furtherTrials: seeds.Count(gateUses.furtherTrials, len(paddings)),
-		chains:        seeds.Count(gateUses.chains, 300),
-	}
+	tier.Nightly(t)
+	t.Parallel()
+	plan := usePlan{seed: seeds.Chosen(), furtherTrials: len(paddings), chains: 300}
 	uses := writeUses(t, plan)
 	open, unused := withoutMatches(differences(uses.runRelease(t), uses.runCurrent(t)), corrected)
 	if len(open) > 0 {
 		shown := open[:min(len(open), maxShownDifferences)]
 		t.Errorf("%d uses differ between release %s (-) and this version (+):\n%s", len(open), released.Last.Version, strings.Join(shown, "\n"))
 	}
-	// Only a whole run with the usual seed is sure to contain the use for which an entry was
-	// written.
-	if len(unused) > 0 && plan.seed == gateUses.seed && tier.IsNightly {
+	// Only a run with the usual seed is sure to contain the use for which an entry was written.
+	if len(unused) > 0 && plan.seed == usualSeed {
 		t.Errorf("remove these entries of the list corrected, which match no difference: %q", unused)
 	}
 }
@@ -127,7 +114,7 @@ func writeUses(t *testing.T, plan usePlan) usesProgram {
 	}
 	p := usesProgram{usePlan: plan, model: filepath.Join(t.ArtifactDir(), "model")}
 	p.files = writeFolder(t, filepath.Join(t.ArtifactDir(), "client"), client)
-	writeFolder(t, p.model, map[string]string{"model.go": model, "go.mod": "module model\n\ngo 1.26\n"})
+	writeFolder(t, p.model, map[string]string{"model.go": model, "go.mod": "module model\n\ngo 1.27\n"})
 	return p
 }
 
@@ -143,10 +130,10 @@ func (p usesProgram) runCurrent(t *testing.T) outcomes {
 
 // run runs the compiled program with a new node.
 func (p usesProgram) run(t *testing.T, version, binary, program string) (all outcomes) {
-	env := []string{clock.Variable + "=" + clockAt(t, time.Now()), "FARM_NODE_OPEN=true"}
+	env := []string{clock.Variable + "=" + clockAt(t, time.Now())}
 	file := filepath.Join(t.ArtifactDir(), version+".json")
 	hasRun := t.Run(version, func(t *testing.T) {
-		farm := startNodeOf(t, binary, t.TempDir(), env, "--data", "data", "--slots", "2", "--allow", "programs", "--work-dir", t.TempDir())
+		farm := startNodeOf(t, binary, t.TempDir(), env, "--open", "--data", "data", "--slots", "2", "--allow", "programs", "--work-dir", t.TempDir())
 		flags := args{"-seed", fmt.Sprint(p.seed), "-chains", fmt.Sprint(p.chains), "-model", p.model, "-out", file}
 		out, err := farm.program(t, program, flags...).CombinedOutput()
 		t.Logf("%s", out)
