@@ -23,6 +23,8 @@ prepare() {
 		[ "$1" != 'ns import' ] || { farm ns remove c1; farm ns export c0 saved.farm; }
 		;;
 	'task retry' | 'task remove')
+		# The retry of a selection refuses the failures that a client has waited for.
+		[ "$1" = 'task remove' ] || { eventually settled && farm task remove --queue mail --state failed; }
 		ID=$(farm submit --detach --queue mail -c 'panic("no mail")') && eventually settled
 		;;
 	'task list')
