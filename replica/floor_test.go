@@ -134,10 +134,14 @@ func formerFarm(t *testing.T, secret *credential.Token) *testCluster {
 	return c
 }
 
-// wantFormerData checks that a node has a level, and the data of formerFarm.
+// wantFormerData checks that a node has a level, and the data of formerFarm with its receipts.
 func wantFormerData(t *testing.T, n *Node, level uint64) {
 	t.Helper()
 	eventually(t, "the level of "+n.ID(), func() bool { return n.store.Level() >= level })
+	eventually(t, "the receipts on "+n.ID(), func() (isAdopted bool) {
+		n.store.FSM.View(func(s *scheduler.State) { _, isAdopted = s.Ledgers().AreKept() })
+		return isAdopted
+	})
 	var values []string
 	n.store.FSM.View(func(s *scheduler.State) {
 		s.StoredItems("a", 0, func(it record.Item, _ uint64) { values = append(values, it.Key+" "+string(it.Value)) })
@@ -178,7 +182,7 @@ func TestOlderMemberIsRefusedBeforeAnyChange(t *testing.T) {
 		// Each ordinary start removes such remains of a crash.
 		noError(t, os.WriteFile(filepath.Join(c.cfg[0].Data, "incoming-1"), nil, 0o600))
 		before := hashFiles(t, c.cfg[0].Data)
-		wantRefused(t, c.cfg[0], ErrJoin, "node n2", "release 0.10", wayOn)
+		wantRefused(t, c.cfg[0], ErrJoin, "node n2", "release 0.11", wayOn)
 
 		older.stop()
 		moved := c.cfg[1]
@@ -264,6 +268,22 @@ func TestSilentMemberHoldsBackOnlyHigherLevels(t *testing.T) {
 	})
 }
 
+// The stored work of an older farm gets its receipts also if the farm stays at the floor.
+func TestNoLeaderServesWithoutReceipts(t *testing.T) {
+	tier.Gate(t)
+	faketime.Test(t, func(t *testing.T) {
+		c := formerFarm(t, nil)
+		c.cfg[0].HoldLevel(record.FloorLevel)
+		c.cfg[1].HoldLevel(record.FloorLevel)
+		c.startInBackground(0, 1)()
+		c.nodes[c.leader()].store.FSM.View(func(s *scheduler.State) {
+			if forNew, forEarlier := s.Ledgers().AreKept(); !forNew || !forEarlier {
+				t.Errorf("the leader has receipts for new work: %v, for earlier work: %v", forNew, forEarlier)
+			}
+		})
+	})
+}
+
 func TestNothingIsServedBelowTheFloor(t *testing.T) {
 	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
@@ -279,13 +299,13 @@ func TestNothingIsServedBelowTheFloor(t *testing.T) {
 			"a stale read": {Stale: true, Op: &api.Call_ListNamespaces{ListNamespaces: &api.ListNamespaces{}}},
 			"the members":  {Stale: true, Op: &api.Call_Status{Status: &api.GetStatus{Members: true}}},
 		} {
-			if r := cl.call(call); r.Error.GetCode() != api.Code_UNAVAILABLE || !strings.Contains(r.Error.Message, "feature level 10") {
+			if r := cl.call(call); r.Error.GetCode() != api.Code_UNAVAILABLE || !strings.Contains(r.Error.Message, "feature level 11") {
 				t.Errorf("%s: %v", what, r)
 			}
 		}
 		_, chunkErr := parts.Get(ctx, &api.GetParts{})
 		for what, err := range map[string]error{"a worker": hello(ctx, channel, "m"), "a request for chunks": chunkErr} {
-			if status.Code(err) != codes.Unavailable || !strings.Contains(err.Error(), "feature level 10") {
+			if status.Code(err) != codes.Unavailable || !strings.Contains(err.Error(), "feature level 11") {
 				t.Errorf("%s: %v", what, err)
 			}
 		}
@@ -302,7 +322,7 @@ func TestNothingIsServedBelowTheFloor(t *testing.T) {
 		if view.Status == nil || view.Status.Leader != "" || len(view.Status.Nodes) != 3 {
 			t.Errorf("the node's own view is %+v", view)
 		}
-		if !log.has("serves no clients", "feature level 10", "start a majority") {
+		if !log.has("serves no clients", "feature level 11", "start a majority") {
 			t.Error("the log does not explain the wait")
 		}
 
@@ -409,6 +429,6 @@ func TestHoldLevelBelowTheFloorIsRefused(t *testing.T) {
 	for _, level := range []uint64{0, record.FirstLevel, formerLevel} {
 		cfg := Config{Data: t.TempDir()}
 		cfg.HoldLevel(level)
-		wantRefused(t, cfg, ErrConfig, "--hold-level must be at least 11")
+		wantRefused(t, cfg, ErrConfig, "--hold-level must be at least 12")
 	}
 }

@@ -88,8 +88,9 @@ func (m *Members) refuseOlderFarm(ctx context.Context, peer peers.Peer) error {
 	return refuseOlder(m.peers.Probe(ctx, addresses))
 }
 
-// PrepareToLead is the consensus.Config.Prepare of the node. It gives a new cluster its ID, and
-// raises the feature level to the floor. It can run before the store has its log.
+// PrepareToLead is the consensus.Config.Prepare of the node. It gives a new cluster its ID, raises
+// the feature level to the floor, and begins the adoption of the stored work. So all work that a
+// leader accepts leaves its receipts. It can run before the store has its log.
 func (m *Members) PrepareToLead(raft *consensus.Raft) error {
 	ctx := m.life.Ctx
 	isNew := m.store.Cluster() == ""
@@ -99,19 +100,23 @@ func (m *Members) PrepareToLead(raft *consensus.Raft) error {
 			return err
 		}
 	}
-	if m.store.ReachedFloor() {
+	if !m.store.ReachedFloor() {
+		if err := RefuseOlder(ctx, m.peers, m.store.ID, raft.Servers(), m.cfg.Join); err != nil {
+			return err // awaitFloor finds the older node too, and makes the start fail
+		}
+		if _, err := raft.Propose(ctx, store.Encode(&record.RaiseLevel{Level: record.FloorLevel})); err != nil {
+			return err
+		}
+		if !isNew {
+			m.logRaisedLevel(record.FloorLevel)
+		}
+	}
+	// A restored backup can have the floor, and no receipts yet.
+	if hasBegun, _ := m.adoption(); hasBegun {
 		return nil
 	}
-	if err := RefuseOlder(ctx, m.peers, m.store.ID, raft.Servers(), m.cfg.Join); err != nil {
-		return err // awaitFloor finds the older node too, and makes the start fail
-	}
-	if _, err := raft.Propose(ctx, store.Encode(&record.RaiseLevel{Level: record.FloorLevel})); err != nil {
-		return err
-	}
-	if !isNew {
-		m.logRaisedLevel(record.FloorLevel)
-	}
-	return nil
+	_, err := raft.Propose(ctx, store.Encode(&record.AdoptWork{}))
+	return err
 }
 
 // awaitFloor waits until the state of this node has reached the floor. It returns ErrJoin if a

@@ -9,7 +9,6 @@ import (
 	"farm/replica/internal/store"
 	"farm/scheduler"
 	"farm/scheduler/record"
-	"farm/scheduler/since"
 )
 
 const (
@@ -24,49 +23,44 @@ const (
 )
 
 // raiseLevelWhenPossible raises the feature level above the floor as soon as every member supports
-// a higher one, while this node leads. It returns when the farm is up to date, or when ctx ends.
-//
-// One level needs further work. From NamespaceReceipts on, work with a chosen ID leaves a receipt
-// in its namespaces, so that it runs only once. The work that was stored before that level must
-// get its receipts afterwards.
+// a higher one, while this node leads. It also completes the adoption that PrepareToLead has begun.
+// It returns when the farm is up to date, or when ctx ends.
 func (m *Members) raiseLevelWhenPossible(ctx context.Context) {
-	for !m.isUpToDate(allWork) {
+	for !m.isUpToDate() {
 		pause := levelEvery
 		if m.store.Leads() {
+			m.completeAdoption(ctx)
 			m.RaiseLevel(ctx)
-			m.backfillReceipts(ctx)
 			pause = levelRetryPause
 		}
-		if m.isUpToDate(allWork) || !background.Sleep(ctx, pause) {
+		if m.isUpToDate() || !background.Sleep(ctx, pause) {
 			return
 		}
 	}
 }
 
-// receiptScope selects the work that must have receipts.
-type receiptScope int
-
-const (
-	newWork receiptScope = iota // the work that is submitted from now on
-	allWork                     // also the work that was stored before the level NamespaceReceipts
-)
-
-// isUpToDate reports whether the farm has the highest level that this node supports. If that level
-// has receipts, the work in the scope must have them too.
-func (m *Members) isUpToDate(scope receiptScope) (upToDate bool) {
-	m.store.FSM.View(func(state *scheduler.State) {
-		forNewWork, forEarlierWork := state.Ledgers().AreKept()
-		hasReceipts := forEarlierWork || (forNewWork && scope == newWork)
-		needsReceipts := state.Level >= since.NamespaceReceipts
-		upToDate = state.Level >= m.cfg.Level && (hasReceipts || !needsReceipts)
-	})
-	return upToDate
+// isUpToDate reports whether the farm has the highest level that this node supports, and receipts
+// for all its work.
+func (m *Members) isUpToDate() bool {
+	_, isComplete := m.adoption()
+	return isComplete && m.store.Level() >= m.cfg.Level
 }
 
-// backfillReceipts proposes record.AdoptWork, which adds receipts for a portion of the stored work,
-// until all that work has receipts or a proposal fails.
-func (m *Members) backfillReceipts(ctx context.Context) {
-	for m.store.Level() >= since.NamespaceReceipts && !m.isUpToDate(allWork) {
+// adoption returns the progress of record.AdoptWork. Work with a chosen ID leaves a receipt in its
+// namespaces, so that it runs only once. New work does so as soon as the adoption has begun. The
+// work that release 0.11 or an earlier one has stored gets its receipts in portions.
+func (m *Members) adoption() (hasBegun, isComplete bool) {
+	m.store.FSM.View(func(state *scheduler.State) { hasBegun, isComplete = state.Ledgers().AreKept() })
+	return hasBegun, isComplete
+}
+
+// completeAdoption proposes record.AdoptWork until all stored work has its receipts, or a proposal
+// fails.
+func (m *Members) completeAdoption(ctx context.Context) {
+	for {
+		if _, isComplete := m.adoption(); isComplete {
+			return
+		}
 		if err := m.store.Commit(ctx, &record.AdoptWork{}); err != nil {
 			m.log.Debug("the stored work has not got its receipts", "error", err) // the next check tries again
 			return
@@ -78,7 +72,7 @@ func (m *Members) backfillReceipts(ctx context.Context) {
 // longer than levelWait, because another member can prevent that.
 func (m *Members) awaitLevel(ctx context.Context) {
 	deadline := time.Now().Add(levelWait)
-	for !m.isUpToDate(newWork) && time.Now().Before(deadline) {
+	for m.store.Level() < m.cfg.Level && time.Now().Before(deadline) {
 		if !background.Sleep(ctx, pollStateEvery) {
 			return
 		}
