@@ -21,7 +21,6 @@ import (
 	"farm/replica/apiconv"
 	"farm/scheduler"
 	"farm/scheduler/record"
-	"farm/scheduler/since"
 	"farm/tasks"
 )
 
@@ -225,12 +224,8 @@ func (n *savedNamespace) chooseTimers(ctx context.Context, c *tasks.Client, choi
 		return nil, nil
 	}
 	status, err := c.Status(ctx)
-	switch {
-	case err != nil:
+	if err != nil {
 		return nil, err
-	case len(n.timers) > 0 && status.Level < since.RestoredTimers:
-		const text = "in the backup, %s has %s; the farm can restore timers when all its nodes are upgraded"
-		return nil, offerNoTimers(fmt.Sprintf(text, n.name, timerList(n.timers)))
 	}
 	now := cmp.Or(status.Time, time.Now()).UnixNano()
 	due := slices.DeleteFunc(slices.Clone(n.timers), func(timer *api.RestoredTimer) bool { return timer.Task.At > now })

@@ -55,8 +55,8 @@ func TestLargestBundles(t *testing.T) {
 
 		assigned, reports := c.manualWorker("m", c.token(tasks.TokenOptions{Role: tasks.RoleWorker}), "arch:arm64", "kind:program")
 		a := <-assigned
-		if !proto.Equal(a.GetAttached().GetInput(), files) || !proto.Equal(a.GetSpec().GetAttached(), attached) || !a.MayKeepLargeFiles {
-			t.Fatal("the worker lacks the files, or may not keep large ones")
+		if !proto.Equal(a.GetAttached().GetInput(), files) || !proto.Equal(a.GetSpec().GetAttached(), attached) {
+			t.Fatal("the worker lacks the files")
 		}
 		reports <- &api.Complete{Task: a.Task, Attempt: a.Attempt, Ending: api.Ending_SUCCESS, Done: 1, Files: files,
 			Outcome: &api.Outcome{Results: [][]byte{[]byte("2")}, Stdout: bytes.Repeat([]byte("x"), record.MaxOutcome-100)}}

@@ -94,7 +94,7 @@ func TestReceivedFilesGiveWayOnFullDisks(t *testing.T) {
 		free[0].Store(400 << 20)
 		var x *api.Step
 		eventually(t, "files that give way", func() bool {
-			x = ask(&api.JournalQuery{KnowsGaveWay: true}).GetStep()
+			x = ask(&api.JournalQuery{}).GetStep()
 			return x.GetJournal().GetGaveWay()
 		})
 		leader.members.CheckDisks(t.Context())
@@ -104,12 +104,6 @@ func TestReceivedFilesGiveWayOnFullDisks(t *testing.T) {
 		eventually(t, "the refusal of work, because the disks stay full", refusesWork)
 		if len(x.Journal.Files) != 2 || x.FilesGaveWayRound != 3 {
 			t.Errorf("the loop is %v", x)
-		}
-		if err := ask(&api.JournalQuery{}).Error; err.GetCode() != api.Code_NOT_FOUND || !strings.Contains(err.Message, "up to round 3") {
-			t.Errorf("a client that would miss the gap gets %v", err)
-		}
-		if err := ask(&api.JournalQuery{FromBundle: 3}).Error; err != nil {
-			t.Errorf("such a client that has the earlier files gets %v", err)
 		}
 		list := cl.call(&api.Call{Op: &api.Call_ListLoops{ListLoops: &api.ListLoops{Finished: true}}}).GetLoops().GetFinished()
 		if len(list) != 1 || list[0].FileBytes != 1<<20 {

@@ -346,7 +346,6 @@ func (n *Node) stop(ctx context.Context) error {
 
 	// Loops commit their rounds while the worker stops, see stores.go. storeCtx ends when they have
 	// done so, or after the timeout.
-	began := time.Now()
 	storeCtx, endStoreWait := context.WithTimeout(ctx, store.StoreTimeout)
 	defer endStoreWait()
 	if wasServing {
@@ -355,7 +354,6 @@ func (n *Node) stop(ctx context.Context) error {
 	n.stopOwnWorker(ctx)
 	if wasServing {
 		<-storeCtx.Done()
-		n.awaitStoresOfPeers(ctx, began)
 	}
 
 	if n.store != nil && n.store.Leads() {

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/api"
 	"farm/internal/testutil/tier"
 	"farm/scheduler"
 	"farm/tasks"
@@ -28,8 +27,8 @@ func long(n int) string {
 func add(s string) int { total += len(s); return total }
 `
 
-// Large results arrive completely at waiting clients, later readers, folds and clients that
-// cannot read chunks, also after a restart.
+// Large results arrive completely at waiting clients, later readers and folds, also after a
+// restart.
 func TestLargeResults(t *testing.T) {
 	tier.Nightly(t)
 	dir := t.TempDir()
@@ -96,10 +95,6 @@ func TestLargeResults(t *testing.T) {
 	}
 	if fmt.Sprint(failed) != "[3]" {
 		t.Errorf("failed are %v", failed)
-	}
-	old := dial(t, n.API())
-	if r := old.call(&api.Call{Op: &api.Call_Wait{Wait: &api.Wait{Id: "v"}}}).GetTask(); len(r.Value) != size+2 || r.LargeResult != nil {
-		t.Errorf("a client that does not read chunks gets %d bytes", len(r.Value))
 	}
 	n.store.FSM.View(func(s *scheduler.State) {
 		if parts, _ := s.Uploads(); parts > 0 {

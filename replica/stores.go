@@ -1,28 +1,18 @@
 package replica
 
 import (
-	"context"
 	"time"
 
-	"farm/internal/worker"
 	"farm/replica/internal/background"
 	"farm/replica/internal/store"
-	"farm/scheduler"
 )
 
 // A loop commits its rounds only from time to time, and such a commit is called a store. A store
 // needs a majority of the nodes, and a node that stops cannot know whether the others stop too. So
 // the node asks all loops to store, and to commit each further round, until it has gone
 // (requestStores).
-//
-// A farm with a node of release 0.11 accepts no such request. There, each stopping worker stores
-// its own rounds. A node whose worker has ended therefore keeps running, as a part of the majority,
-// until the workers of the other stopping nodes have stored too (awaitStoresOfPeers).
 
 const (
-	// peerSignalTime is the time for which a node waits to see whether other nodes with working
-	// copies stop too, because their signals can arrive a little later.
-	peerSignalTime    = 500 * time.Millisecond
 	storePollInterval = 20 * time.Millisecond
 	// answerTime is the time in which the answer to a report reaches its worker.
 	answerTime = 200 * time.Millisecond
@@ -76,30 +66,4 @@ func (n *Node) awaitAnswersToWorkers() {
 // hasLoopsToStore reports whether the farm has loops that must store before a node stops.
 func (n *Node) hasLoopsToStore() bool {
 	return len(n.store.StoresBefore(nil).Loops) > 0 // the nil command stands for the stop of a node
-}
-
-// awaitStoresOfPeers waits until the workers of other nodes have stored their working copies, the
-// uncommitted changes of loops. The time limit counts from the beginning of the stop.
-func (n *Node) awaitStoresOfPeers(ctx context.Context, began time.Time) {
-	for ctx.Err() == nil && time.Since(began) < n.maxWaitForPeers() {
-		background.Sleep(ctx, storePollInterval)
-	}
-}
-
-// maxWaitForPeers returns the time for which the working copies of other nodes can delay the stop
-// of this node. It is 0 if there are no such working copies.
-func (n *Node) maxWaitForPeers() (maxWait time.Duration) {
-	n.store.FSM.View(func(s *scheduler.State) {
-		for _, w := range s.Workers() {
-			isOfOtherNode := w.Node != "" && w.Node != n.store.ID
-			if !isOfOtherNode || s.UnstoredWorkingCopies(w) == 0 {
-				continue
-			}
-			maxWait = max(maxWait, peerSignalTime)
-			if w.Drain { // that node is stopping too, or is being drained
-				maxWait = worker.DefaultDrainTimeout // as long as this node waits for its own worker
-			}
-		}
-	})
-	return maxWait
 }

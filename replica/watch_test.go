@@ -6,9 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"farm/internal/api"
 	"farm/internal/testutil/faketime"
 	"farm/internal/testutil/tier"
@@ -63,33 +60,6 @@ func TestWatchFollowsTheLeader(t *testing.T) {
 		awaitProgress(100)
 		if _, err := client.Cancel(ctx, "t"); err != nil {
 			t.Error(err)
-		}
-	})
-}
-
-// Released clients give up if a stream breaks long after its last event.
-func TestOldLeaderEndsAWatchWithAnEvent(t *testing.T) {
-	tier.Gate(t)
-	faketime.Test(t, func(t *testing.T) {
-		c, ctx := startFakeCluster(t), testContext(t)
-		old := c.nodes[c.leader()]
-		client := dial(t, old.API())
-		client.call(submitOfHandler("absent"))
-		watch, err := client.Watch(ctx, &api.WatchRequest{Id: "t"})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if e, err := watch.Recv(); e.GetState() != "queued" {
-			t.Fatalf("the first event: %v, %v", e, err)
-		}
-		if err := old.store.Raft.Transfer(ctx); err != nil {
-			t.Fatal(err)
-		}
-		if e, err := watch.Recv(); e.GetState() != "queued" {
-			t.Fatalf("the last event: %v, %v", e, err)
-		}
-		if _, err := watch.Recv(); status.Code(err) != codes.Unavailable {
-			t.Errorf("the end: %v", err)
 		}
 	})
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
-	"strings"
 
 	"farm/internal/api"
 	"farm/internal/namespace/form"
@@ -16,13 +15,9 @@ import (
 // SetArray is like [Var.Push] for numbers whose type is only known at run time, such as the result
 // of [ReadArray]. A new variable gets the type of the array. An existing variable keeps its type,
 // and each number must fit that type exactly: 0.1 is no float32, and -0 is no integer. Otherwise
-// the error is ErrInvalid, and no namespace changes. While the farm has nodes of release 0.11, an
-// existing variable must have the type of the array.
+// the error is ErrInvalid, and no namespace changes.
 func (v *View) SetArray(ctx context.Context, key string, array any) error {
 	sent, err := encodeArray(reflect.ValueOf(array))
-	if err == nil {
-		err = v.checkOldFarm(ctx, key, array)
-	}
 	if err != nil {
 		return err
 	}
@@ -35,9 +30,6 @@ func (v *View) ScatterArray(ctx context.Context, key string, list any) error {
 	all := reflect.ValueOf(list)
 	if all.Kind() != reflect.Slice {
 		return fmt.Errorf("%w: a %T is not a slice, so it has no parts", ErrInvalid, list)
-	}
-	if err := v.checkOldFarm(ctx, key, list); err != nil {
-		return err
 	}
 	parts, err := v.encodeParts(all, encodeArray)
 	if err != nil {
@@ -52,9 +44,6 @@ func (v *View) ScatterArray(ctx context.Context, key string, list any) error {
 // It serves farm's own tools. Other programs have a [Var].
 func (n *Namespace) SetArrayAs(ctx context.Context, request, key string, array any) error {
 	sent, err := encodeArray(reflect.ValueOf(array))
-	if err == nil {
-		err = n.c.View(n.name).checkOldFarm(ctx, key, array)
-	}
 	switch {
 	case err != nil:
 		return err
@@ -72,36 +61,6 @@ func encodeArray(array reflect.Value) (*sentValue, error) {
 		sent.strict = true
 	}
 	return sent, err
-}
-
-// checkOldFarm refuses a variable of another type than the array if a node of release 0.11 may
-// convert it. Such a node rounds the numbers, or gives the variable another type.
-func (v *View) checkOldFarm(ctx context.Context, key string, array any) error {
-	// From the feature level preparedLevel on, no node of release 0.11 remains.
-	if level, err := v.c.conn.Level(ctx); err != nil || level >= preparedLevel {
-		return err
-	}
-	if s, err := v.c.Status(ctx); err == nil && s.Level >= preparedLevel { // it has risen since the client has connected
-		return nil
-	}
-	arrayType := fmt.Sprintf("%T", array)
-	aliases := strings.NewReplacer("byte", "uint8", "rune", "int32")
-	return v.c.View(v.names...).Scan(ctx, ScanOptions{Variables: []string{key}, Pages: true, Repeatable: true}, func(s *Scan) error {
-		for row, err := range s.Types(ctx) {
-			if err != nil {
-				return err
-			}
-			if variable := row.Values[0]; variable.Err == nil && aliases.Replace(variable.Type) != arrayType { // the set reports the other errors
-				return fmt.Errorf("nothing was set: %w: %s in %s is a %s, and nodes of release 0.11 cannot convert a %s exactly; upgrade them, or %s",
-					ErrInvalid, key, row.Namespace, variable.Type, arrayType, otherTypeAdvice(key))
-			}
-		}
-		return nil
-	})
-}
-
-func otherTypeAdvice(key string) string {
-	return fmt.Sprintf(`give the array the type of the variable, or delete that variable first with "farm remove NS %s"`, key)
 }
 
 // nothingSetError reduces the error of a view to the cause in its first failed namespace, and says
@@ -130,7 +89,7 @@ func (v *View) setArrays(ctx context.Context, key string, arrayOf func(i int) *s
 			return nil
 		}
 		if _, ok := errors.AsType[*codec.MismatchError](err); ok {
-			err = fmt.Errorf("%w; %s", err, otherTypeAdvice(key))
+			err = fmt.Errorf(`%w; give the array the type of the variable, or delete that variable first with "farm remove NS %s"`, err, key)
 		}
 		return n.setError(key, valueError(err))
 	})

@@ -259,7 +259,7 @@ func newInfo(t *api.Task) *Info {
 // readOutput copies the standard output and standard error of a task.
 func (i *Info) readOutput(t *api.Task) {
 	i.Stdout, i.Stderr = string(t.GetStdout()), string(t.GetStderr())
-	// With ResultGone, the farm sets StdoutCut only for clients that do not know ResultGone.
+	// With ResultGone, the farm sets StdoutCut only for lists, which do not show ResultGone.
 	i.StdoutCut = t.GetStdoutCut() && !t.GetResultGone()
 	i.StderrCut = t.GetStderrCut()
 	i.StdoutBytes, i.StderrBytes = int64(t.GetStdoutBytes()), int64(t.GetStderrBytes())

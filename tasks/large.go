@@ -111,10 +111,6 @@ func (n *Namespace) importItems(ctx context.Context, keys []string, items map[st
 			return nil, fmt.Errorf("%w: %s has %d bytes, the limit is %d", ErrLimit, k, sizes[i], MaxItemBytes)
 		}
 	}
-	level, err := n.c.conn.Level(ctx)
-	if err != nil {
-		return nil, err
-	}
 	out := make([]*api.Item, len(keys))
 	var allChunks []chunk.Chunk
 	for i, isChunked := range selectImportChunks(keys, sizes) {
@@ -125,7 +121,7 @@ func (n *Namespace) importItems(ctx context.Context, keys []string, items map[st
 		}
 		cutting := chunk.Short // the method of cutting decides the sizes of the chunks
 		if sizes[i] >= chunk.LargeBytes && strings.HasPrefix(keys[i], variablePrefix) {
-			cutting = chunk.CuttingAt(level)
+			cutting = chunk.Long
 		}
 		m, chunks := transfer.SplitVariable(items[keys[i]], cutting)
 		out[i].Parts = transfer.EncodeManifest(&m)

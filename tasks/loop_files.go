@@ -164,7 +164,7 @@ func (f *LoopFiles) updateMissing(ctx context.Context, record *api.Step) error {
 // checkEvictedFiles finds out whether an earlier download has written the evicted files, which
 // reach up to a round, into the folder.
 func (f *LoopFiles) checkEvictedFiles(ctx context.Context, round uint64) error {
-	record, err := f.c.readLoopHistory(ctx, f.id, &api.JournalQuery{Files: true, FromBundle: f.memo.Next(), KnowsGaveWay: true})
+	record, err := f.c.readLoopHistory(ctx, f.id, &api.JournalQuery{Files: true, FromBundle: f.memo.Next()})
 	if err != nil {
 		return err
 	}
@@ -185,7 +185,7 @@ func (f *LoopFiles) markMissing(round uint64) {
 
 // readPage returns the loop with the next bundles. A new history numbers its bundles anew.
 func (f *LoopFiles) readPage(ctx context.Context) (*api.Step, error) {
-	record, err := f.c.readLoopHistory(ctx, f.id, &api.JournalQuery{Files: true, FromBundle: f.nextBundle, KnowsGaveWay: true})
+	record, err := f.c.readLoopHistory(ctx, f.id, &api.JournalQuery{Files: true, FromBundle: f.nextBundle})
 	id := record.GetJournal().GetId()
 	if len(id) == 0 || slices.Equal(id, f.historyID) {
 		return record, err

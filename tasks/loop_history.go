@@ -169,7 +169,7 @@ func (c *Client) LoopValues(ctx context.Context, id string) (series []LoopValue,
 
 // readLoopHistory returns a loop without details, but with the lists of a query.
 func (c *Client) readLoopHistory(ctx context.Context, id string, q *api.JournalQuery) (*api.Step, error) {
-	q.KnowsChanges = true // this client can show the entries of the kind "changed"
+	q.KnowsGaveWay, q.KnowsChanges = true, true // for nodes of release 0.12
 	r, err := c.do(ctx, &api.Call{Op: &api.Call_GetStep{GetStep: &api.GetStep{Id: id, Journal: q}}})
 	if err == nil && r.GetStep().GetRounds() == 0 {
 		return nil, fmt.Errorf("%w: there is no loop %s", ErrNotFound, id)

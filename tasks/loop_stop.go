@@ -46,13 +46,6 @@ func (c *Client) StopLoop(ctx context.Context, id string) (*Loop, error) {
 		return nil, err
 	}
 	record = r.GetStep()
-	// If the round still runs and is not being cancelled, an older farm has ignored CutRound.
-	roundStillRuns := q.CutRound > 0 && record.GetRunningRound() >= q.CutRound
-	if roundStillRuns && record.Stopping && !record.Cutting {
-		const text = `the farm cannot end the round of loop %s before all its nodes are upgraded: cancel its tasks with "farm task cancel --ns"`
-		warning.Tell(ctx, fmt.Sprintf(text, id))
-		return newLoop(record), nil
-	}
 	if taskopts.AwaitsStop(ctx) { // the caller has asked to wait for the stop
 		record = c.awaitStop(ctx, record, nil)
 	}

@@ -67,15 +67,11 @@ func TestOnlyASecondStopCutsTheRound(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		node := &storingNode{round: time.Hour}
 		c := dialFake(t, Options{}, fake.Start(t, node.answer))
-		remarks := ""
-		ctx := warning.To(t.Context(), func(text string) { remarks += text })
+		ctx := t.Context()
 		for _, want := range []uint64{0, 17} {
 			if _, err := c.StopLoop(ctx, "heat"); err != nil || node.cutRound.Load() != want {
 				t.Errorf("the stop cuts round %d with the error %v, want round %d", node.cutRound.Load(), err, want)
 			}
-		}
-		if !strings.Contains(remarks, "farm task cancel --ns") { // like a node of the last release, this one ignores the cut
-			t.Errorf("the remarks are %q", remarks)
 		}
 		interruptHeat(ctx, t, c)
 		if node.cutRound.Load() != 0 {

@@ -20,14 +20,9 @@ import (
 // leader for the variable's form, which describes the conversion, and makes and uploads the item
 // itself. It does so only once for all namespaces with the same form.
 
-const (
-	// preparedLevel is the feature level from which every node answers with forms, and accepts long
-	// chunks.
-	preparedLevel = chunk.LongLevel
-	// maxForms is how often the client makes an item for one set, if other sets keep changing the
-	// variable's form.
-	maxForms = 3
-)
+// maxForms is how often the client makes an item for one set, if other sets keep changing the
+// variable's form.
+const maxForms = 3
 
 // preparedItem is the item of a value in one form.
 type preparedItem struct {
@@ -53,11 +48,7 @@ func (n *Namespace) doChange(ctx context.Context, msg *api.Call) (*api.Reply, er
 }
 
 // askForm returns the form of a variable for a value. q is the request of the set, without a value.
-// Below preparedLevel the form is nil.
 func (n *Namespace) askForm(ctx context.Context, sent *sentValue, q *api.SetKey) (form.Form, error) {
-	if level, err := n.c.conn.Level(ctx); err != nil || level < preparedLevel {
-		return nil, err
-	}
 	// A set whose Prepared has no item changes nothing, and its answer has the form.
 	ask := &api.SetKey{Id: NewID(), Namespace: q.Namespace, Key: q.Key, Strict: q.Strict, Example: q.Example,
 		Unit: q.Unit, Mode: q.Mode, Prepared: &api.PreparedItem{Types: sent.types()}}

@@ -24,7 +24,7 @@ func (n *Namespace) HasRun(ctx context.Context, id string) (bool, error) {
 	case err != nil, r.GetHistory().GetKeepsReceipts(): // the answer of a farm with receipts is final
 		return r.GetHistory().GetRanAt() != 0, err
 	}
-	// A farm without receipts knows only the tasks that it still keeps.
+	// A leader of release 0.12 serves for a moment before an upgraded farm has receipts.
 	t, err := n.c.findTask(ctx, id)
 	return State(t.GetState()) == Succeeded, err
 }

@@ -142,11 +142,10 @@ func (s *Scan) begin(stale, holds bool) {
 	}
 }
 
-// matchPatterns chooses the moment, and lists the group there. A node of release 0.11 cannot, so
-// the names of the view stay.
+// matchPatterns chooses the moment, and lists the group there.
 func (s *Scan) matchPatterns(ctx context.Context) (err error) {
 	// A request without keys only chooses the moment.
-	if _, err = s.fetch(ctx, nil, false /* typesOnly */); err == nil && s.snapshot.held {
+	if _, err = s.fetch(ctx, nil, false /* typesOnly */); err == nil {
 		s.names, err = s.view.c.selectNames(ctx, s.view.selection, s.snapshot)
 	}
 	return err

@@ -2,7 +2,6 @@ package tasks
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -68,7 +67,7 @@ type ScheduleInfo struct {
 	SharedBytes int64
 	// Skipped is the number of times that got no task: the farm has missed them, another task had
 	// the unique key, or the submission was refused. LastSkip is the reason for the newest of them.
-	// The times of a pause do not count, and farms below feature level 12 count only those of the
+	// The times of a pause do not count. Release 0.11 and earlier have counted only those of the
 	// unique key.
 	Skipped  int
 	LastSkip string
@@ -94,31 +93,12 @@ func (c *Client) Schedule(ctx context.Context, s Schedule) (*ScheduleInfo, error
 		return nil, fmt.Errorf("schedule %s: %w", s.Name, err)
 	}
 	msg.Id = "" // each run gets its own ID
-	if s.CatchUp == "" {
-		if s.CatchUp, err = c.defaultCatchUp(ctx, s.Name); err != nil {
-			return nil, err
-		}
-	}
 	r, err := c.sendSubmission(ctx, &task, msg, &api.Call{Op: &api.Call_PutSchedule{PutSchedule: &api.PutSchedule{Replace: s.Replace,
 		Schedule: &api.Schedule{Name: s.Name, Spec: s.Spec, Zone: s.Zone, CatchUp: string(s.CatchUp), Task: msg}}}})
 	if err != nil {
 		return nil, fmt.Errorf("schedule %s: %w", s.Name, err)
 	}
 	return newSchedule(r.GetSchedule()), nil
-}
-
-// defaultCatchUp returns the policy for a request without one. A leader of release 0.11 would
-// choose CatchUpNone.
-func (c *Client) defaultCatchUp(ctx context.Context, name string) (CatchUp, error) {
-	old, err := c.GetSchedule(ctx, name)
-	switch {
-	case errors.Is(err, ErrNotFound), errors.Is(err, ErrDenied):
-		// After ErrDenied, the farm answers that the name is taken.
-		return CatchUpOne, nil
-	case err != nil:
-		return "", err
-	}
-	return old.CatchUp, nil
 }
 
 // GetSchedule returns a schedule.

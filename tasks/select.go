@@ -82,10 +82,8 @@ func (c *Client) matchingNames(ctx context.Context, pattern string, snap *snapsh
 		}
 		r, err := c.do(ctx, call)
 		list := r.GetNamespaces()
-		// The node refuses an index whose state it no longer keeps, or answers for another index.
-		// The scan must then start again.
-		isOutdated := errors.Is(err, ErrConflict) || (err == nil && list.GetAt() != q.At)
-		if snap != nil && isOutdated {
+		// The node refuses an index whose state it no longer keeps. The scan must then start again.
+		if snap != nil && errors.Is(err, ErrConflict) {
 			return nil, snap.markOutdated()
 		}
 		if err != nil {

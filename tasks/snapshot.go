@@ -35,7 +35,7 @@ type snapshot struct {
 
 	index           uint64                // 0 before the first answer
 	pinned          bool                  // the node has granted the pin
-	held            bool                  // the node has granted the hold; those of release 0.11 only pin
+	held            bool                  // the node has granted the hold
 	inLoop          bool                  // a loop runs in one of the namespaces
 	denied          bool                  // the token of the task does not apply to a namespace that it has read
 	contentVersions map[string]*api.Stamp // by namespace
@@ -154,8 +154,7 @@ func (s *snapshot) request(ctx context.Context, q *api.ReadVariables) (*api.Repl
 		q.Scan = s.scanID
 	}
 	r, err := s.c.do(ctx, &api.Call{Stale: s.stale, Op: &api.Call_ReadVariables{ReadVariables: q}})
-	ignoresHold := err == nil && s.held && !r.GetVariables().GetHeld() // a node of release 0.11 has become the leader
-	if errors.Is(err, ErrConflict) || ignoresHold {
+	if errors.Is(err, ErrConflict) {
 		return nil, s.markOutdated()
 	}
 	return r, err

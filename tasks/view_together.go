@@ -30,8 +30,7 @@ func (v *View) Together(ctx context.Context, fn func(ctx context.Context, n *Nam
 }
 
 // hasRunningLoop reports whether the view has several namespaces, and a loop runs in one of them
-// that lets other work wait for the end of a round. A farm below feature level 12 has no such
-// loops.
+// that lets other work wait for the end of a round.
 func (v *View) hasRunningLoop(ctx context.Context) (bool, error) {
 	if len(v.names) < 2 {
 		return false, nil
@@ -183,7 +182,6 @@ func (n *Namespace) sendChange(ctx context.Context, msg *api.Call) (*api.Reply, 
 	if State(t.GetState()) == Failed {
 		return n.doChange(ctx, msg)
 	}
-	t.Notice = r.GetTask().GetNotice()
 	return &api.Reply{Result: &api.Reply_Task{Task: t}}, nil
 }
 

@@ -35,7 +35,6 @@ type effectFarm struct {
 	client       *tasks.Client
 	nodes        *localfarm.Cluster
 	flags        []string // of all loops
-	hasOldWorker bool     // so its default loops can have ordinary rounds
 	loops        int      // how many have begun
 }
 
@@ -95,7 +94,7 @@ func (f *effectFarm) compareWays(t *testing.T, runner string, plan effectPlan, w
 	for _, way := range ways {
 		t.Run(way, func(t *testing.T) {
 			l := f.newLoop(t, runner, plan, waysToStore[way]...)
-			l.holdsRounds = way != "ordinary" && !f.hasOldWorker
+			l.holdsRounds = way != "ordinary"
 			l.run()
 			traces := l.variable("Trace")
 			if first == nil {

@@ -14,7 +14,7 @@ import (
 	"farm/localfarm"
 )
 
-// A worker of the last release knows nothing of the default, and still runs each effect once.
+// A worker of the last release holds the rounds of a default loop, and runs each effect once.
 func TestEffectsOfLoopsOnAWorkerOfTheLastRelease(t *testing.T) {
 	tier.Gate(t)
 	t.Parallel()
@@ -32,6 +32,6 @@ func TestEffectsOfLoopsOnAWorkerOfTheLastRelease(t *testing.T) {
 	worker.Cancel = func() error { return worker.Process.Signal(syscall.SIGTERM) }
 	mustNot(t, worker.Start())
 	t.Cleanup(func() { _ = worker.Wait() }) // the end of the context is its error
-	f.flags, f.hasOldWorker = []string{"--label", "release=last"}, true
+	f.flags = []string{"--label", "release=last"}
 	f.runPlans(t, []string{"methods", "vm"}, []string{"default"})
 }

@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/api"
 	"farm/internal/testutil/tier"
 )
 
@@ -331,17 +330,4 @@ func (f commandFarm) testReturningID(t *testing.T) {
 		t.Errorf("a stale result: %q", r.out)
 	}
 	f.shell(t, "farm job remove sink && "+fmt.Sprintf(pipeline, "new")).prints(t, "new 1\n")
-}
-
-func TestStageNeedsTheNewestLevel(t *testing.T) {
-	f := newFakeFarm(t)
-	f.answers = func(c *api.Call) *api.Reply {
-		s := fakeStatus()
-		s.Level, s.Nodes[0].Level = 11, 11
-		if c.GetStatus() == nil {
-			return &api.Reply{Result: &api.Reply_Job{Job: &api.Job{Id: "a"}}}
-		}
-		return &api.Reply{Result: &api.Reply_Status{Status: s}}
-	}
-	farmCommand(t.Context(), t, f, "", "run", "--after", "a", "--", "true").has(t, exitRefused, "pipelines need feature level 12")
 }

@@ -25,7 +25,6 @@ func (s session) Connected() *api.Hello {
 	hello.Offers = s.bookings.offerMessage()
 	s.tracker.FillHello(hello)
 	hello.Patience = int64(s.cfg.Patience)
-	hello.Paced = true // a leader of release 0.11 sends a new pace only with this flag
 	hello.ReadSlots = s.readSlots()
 	hello.Host = s.cfg.Host
 	hello.Lifetime = s.lifetime()

@@ -229,7 +229,7 @@ const (
 	Ending_SNOOZED            Ending = 30 // postponed: this attempt does not count
 	Ending_BLOCKED            Ending = 31 // the condition of farm.Wait was false
 	Ending_INCOMPLETE         Ending = 32 // the attempt lacked a namespace that its access names, or a version that is gone
-	// The next two need Assign.may_blame_worker. They use no retry, and their cause names the worker.
+	// The next two use no retry, and their cause names the worker.
 	// The worker cannot start or store this task, and a further try would not change that. The outcome has the error.
 	Ending_UNFIT      Ending = 33
 	Ending_DISTURBED  Ending = 34 // a signal or a passing shortage on the worker has ended the attempt
@@ -514,8 +514,7 @@ type Call struct {
 	Seq       uint64                 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`             // number that the caller chooses and the reply repeats
 	Forwarded bool                   `protobuf:"varint,2,opt,name=forwarded,proto3" json:"forwarded,omitempty"` // a node forwarded this call
 	Stale     bool                   `protobuf:"varint,3,opt,name=stale,proto3" json:"stale,omitempty"`         // this node may answer a read from its own state, which can be out of date
-	// The client understands Task.large_result. Otherwise the reply contains the result itself if it
-	// fits.
+	// The client understands Task.large_result. Clients always set it, and only nodes of release 0.12 read it.
 	LargeResults bool   `protobuf:"varint,5,opt,name=large_results,json=largeResults,proto3" json:"large_results,omitempty"`
 	By           string `protobuf:"bytes,6,opt,name=by,proto3" json:"by,omitempty"` // with forwarded: ID of the client's token; ignored unless a node sends it
 	// Types that are valid to be assigned to Op:
@@ -2569,7 +2568,7 @@ type Work struct {
 	Argv            []string `protobuf:"bytes,500,rep,name=argv,proto3" json:"argv,omitempty"`
 	Env             []string `protobuf:"bytes,501,rep,name=env,proto3" json:"env,omitempty"`                                                   // further variables of a command, as NAME=VALUE and sorted
 	KeepFiles       bool     `protobuf:"varint,502,opt,name=keep_files,json=keepFiles,proto3" json:"keep_files,omitempty"`                     // the files that the attempt creates belong to its result; the task has at most one input
-	KeepFailedFiles bool     `protobuf:"varint,800,opt,name=keep_failed_files,json=keepFailedFiles,proto3" json:"keep_failed_files,omitempty"` // with keep_files: a task that fails keeps the files of its last attempt; nodes of release 0.11 demand the need level:4
+	KeepFailedFiles bool     `protobuf:"varint,800,opt,name=keep_failed_files,json=keepFailedFiles,proto3" json:"keep_failed_files,omitempty"` // with keep_files: a task that fails keeps the files of its last attempt
 	Declared        []byte   `protobuf:"bytes,940,opt,name=declared,proto3" json:"declared,omitempty"`                                         // hash of the files on which the result depends, and that do not travel; Submit.reuse with JobSpec.here needs it
 	// The next four fields are for a task with one input of a map.
 	Named   []*NamedFile `protobuf:"bytes,1180,rep,name=named,proto3" json:"named,omitempty"`     // the worker reports in Outcome.left how the run has left them
@@ -3074,10 +3073,9 @@ type Submit struct {
 	// calls can overtake each other, and this keeps their order.
 	Follows string `protobuf:"bytes,106,opt,name=follows,proto3" json:"follows,omitempty"`
 	// ID of the step whose part the task is. Before its OpenStep, the reply is the error NOT_FOUND.
-	Step string `protobuf:"bytes,2300,opt,name=step,proto3" json:"step,omitempty"`
-	// It becomes Work.leftovers. A leader of release 0.11 drops it here, and so still recognises a repeated request.
-	Leftovers     Leftovers `protobuf:"varint,2301,opt,name=leftovers,proto3,enum=farm.v1.Leftovers" json:"leftovers,omitempty"`
-	NoReceipt     bool      `protobuf:"varint,2319,opt,name=no_receipt,json=noReceipt,proto3" json:"no_receipt,omitempty"` // the ID is only an idempotency key, and is free again when the task expires
+	Step          string    `protobuf:"bytes,2300,opt,name=step,proto3" json:"step,omitempty"`
+	Leftovers     Leftovers `protobuf:"varint,2301,opt,name=leftovers,proto3,enum=farm.v1.Leftovers" json:"leftovers,omitempty"` // it becomes Work.leftovers
+	NoReceipt     bool      `protobuf:"varint,2319,opt,name=no_receipt,json=noReceipt,proto3" json:"no_receipt,omitempty"`       // the ID is only an idempotency key, and is free again when the task expires
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5672,14 +5670,12 @@ type SetKey struct {
 	Mode    uint32 `protobuf:"varint,153,opt,name=mode,proto3" json:"mode,omitempty"`      // with unit: the rules by which the value gets its type, a Mode of package internal/value
 	Example []byte `protobuf:"bytes,154,opt,name=example,proto3" json:"example,omitempty"` // JSON from which a new variable gets its type; empty: the value decides
 	// Only in Access.sets, with nothing but the namespace: remove that namespace before the other sets.
-	Drop bool `protobuf:"varint,155,opt,name=drop,proto3" json:"drop,omitempty"`
-	// With unit: ignore the fields that the variable's type lacks, and name them in the notice of the task.
-	Lenient       bool   `protobuf:"varint,1780,opt,name=lenient,proto3" json:"lenient,omitempty"`
+	Drop          bool   `protobuf:"varint,155,opt,name=drop,proto3" json:"drop,omitempty"`
 	DefaultEngine string `protobuf:"bytes,2460,opt,name=default_engine,json=defaultEngine,proto3" json:"default_engine,omitempty"` // the engine of the namespace, if that is empty
 	// The change waits until this Commit with rendezvous has succeeded. The answer is its task, as soon as the farm has that.
 	Rendezvous string `protobuf:"bytes,130,opt,name=rendezvous,proto3" json:"rendezvous,omitempty"`
 	Name       string `protobuf:"bytes,2479,opt,name=name,proto3" json:"name,omitempty"` // the ID that the user has chosen, from which id and request are derived
-	// From feature level 12, instead of json and parts: the client makes the stored item of a large value itself.
+	// Instead of json and parts: the client makes the stored item of a large value itself.
 	Prepared      *PreparedItem `protobuf:"bytes,165,opt,name=prepared,proto3" json:"prepared,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5788,13 +5784,6 @@ func (x *SetKey) GetExample() []byte {
 func (x *SetKey) GetDrop() bool {
 	if x != nil {
 		return x.Drop
-	}
-	return false
-}
-
-func (x *SetKey) GetLenient() bool {
-	if x != nil {
-		return x.Lenient
 	}
 	return false
 }
@@ -6386,7 +6375,7 @@ type ImportNamespace struct {
 	Id        string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Namespace string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	Items     []*Item                `protobuf:"bytes,3,rep,name=items,proto3" json:"items,omitempty"`   // their versions are ignored
-	Timers    []*RestoredTimer       `protobuf:"bytes,7,rep,name=timers,proto3" json:"timers,omitempty"` // they begin in the same commit; needs feature level 12
+	Timers    []*RestoredTimer       `protobuf:"bytes,7,rep,name=timers,proto3" json:"timers,omitempty"` // they begin in the same commit
 	// The pages of Namespace.receipts, in chunks of less than 128 KiB. A farm that keeps no receipts yet ignores them.
 	Receipts      *Manifest `protobuf:"bytes,32,opt,name=receipts,proto3" json:"receipts,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -6840,7 +6829,7 @@ type JobSpec struct {
 	// release 0.11 keeps its total.
 	FoldMatchesKeys bool      `protobuf:"varint,957,opt,name=fold_matches_keys,json=foldMatchesKeys,proto3" json:"fold_matches_keys,omitempty"`
 	Leftovers       Leftovers `protobuf:"varint,2461,opt,name=leftovers,proto3,enum=farm.v1.Leftovers" json:"leftovers,omitempty"` // for the tasks that have none in their Work
-	// The earlier jobs of a stage of a pipeline. They must have all their inputs. These fields need feature level 12.
+	// The earlier jobs of a stage of a pipeline. They must have all their inputs.
 	From          []string      `protobuf:"bytes,2462,rep,name=from,proto3" json:"from,omitempty"`                            // each input waits for its own position in these jobs, and gets its products
 	FromAll       []string      `protobuf:"bytes,2463,rep,name=from_all,json=fromAll,proto3" json:"from_all,omitempty"`       // each input waits for the success of these jobs, and gets all their products
 	After         []string      `protobuf:"bytes,2464,rep,name=after,proto3" json:"after,omitempty"`                          // each input waits for the success of these jobs
@@ -8893,7 +8882,7 @@ type Outcome struct {
 	Encoded    [][]byte `protobuf:"bytes,150,rep,name=encoded,proto3" json:"encoded,omitempty"`
 	ResultType string   `protobuf:"bytes,151,opt,name=result_type,json=resultType,proto3" json:"result_type,omitempty"`
 	// For clients in Go: the value of a cell, or the results of its function, as units of one variable each. An element is
-	// empty or absent if the JSON contains the complete value. Clients of release 0.11 would take encoded for a method's result.
+	// empty or absent if the JSON contains the complete value.
 	Exact          [][]byte      `protobuf:"bytes,2537,rep,name=exact,proto3" json:"exact,omitempty"`
 	ValueMissing   string        `protobuf:"bytes,153,opt,name=value_missing,json=valueMissing,proto3" json:"value_missing,omitempty"` // the fields from here on are the same as in Task
 	ValueShown     []byte        `protobuf:"bytes,154,opt,name=value_shown,json=valueShown,proto3" json:"value_shown,omitempty"`
@@ -11382,7 +11371,7 @@ type NamespaceList struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Namespaces    []*Namespace           `protobuf:"bytes,1,rep,name=namespaces,proto3" json:"namespaces,omitempty"`
 	More          bool                   `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`
-	At            uint64                 `protobuf:"varint,15,opt,name=at,proto3" json:"at,omitempty"`                                      // ListNamespaces.at; a node of release 0.11 lists the present, and answers with 0
+	At            uint64                 `protobuf:"varint,15,opt,name=at,proto3" json:"at,omitempty"`                                      // ListNamespaces.at; only clients of release 0.12 read it
 	RemovedNext   uint64                 `protobuf:"varint,16,opt,name=removed_next,json=removedNext,proto3" json:"removed_next,omitempty"` // without more: the list continues with removed namespaces, unless this is 0
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -11608,7 +11597,7 @@ type History struct {
 	Versions      []*Version             `protobuf:"bytes,1,rep,name=versions,proto3" json:"versions,omitempty"`
 	Busy          bool                   `protobuf:"varint,2100,opt,name=busy,proto3" json:"busy,omitempty"`                                        // a task runs in the namespace, or waits for its turn
 	RanAt         int64                  `protobuf:"varint,2539,opt,name=ran_at,json=ranAt,proto3" json:"ran_at,omitempty"`                         // when the work of GetHistory.receipt has taken effect in the namespace; 0 if it has no receipt there
-	KeepsReceipts bool                   `protobuf:"varint,2561,opt,name=keeps_receipts,json=keepsReceipts,proto3" json:"keeps_receipts,omitempty"` // false below feature level 12
+	KeepsReceipts bool                   `protobuf:"varint,2561,opt,name=keeps_receipts,json=keepsReceipts,proto3" json:"keeps_receipts,omitempty"` // false until a farm that has just reached feature level 12 has begun to keep receipts
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -11849,7 +11838,7 @@ type MessageList struct {
 	// Each has only ID, namespace, state, discarded and the size of its files.
 	WithFiles []*Task `protobuf:"bytes,141,rep,name=with_files,json=withFiles,proto3" json:"with_files,omitempty"`
 	NextFiles []byte  `protobuf:"bytes,142,opt,name=next_files,json=nextFiles,proto3" json:"next_files,omitempty"` // empty unless with_files continues
-	// Those of the loops that run, and let other work wait for the end of a round. Empty below feature level 12.
+	// Those of the loops that run, and let other work wait for the end of a round.
 	Steerable     []string `protobuf:"bytes,130,rep,name=steerable,proto3" json:"steerable,omitempty"`
 	WholeRounds   []string `protobuf:"bytes,131,rep,name=whole_rounds,json=wholeRounds,proto3" json:"whole_rounds,omitempty"` // those whose readers see the end of a round
 	unknownFields protoimpl.UnknownFields
@@ -14941,11 +14930,11 @@ type FromWorker struct {
 	Forgot          []string               `protobuf:"bytes,5,rep,name=forgot,proto3" json:"forgot,omitempty"`   // namespaces that the worker no longer has in memory
 	Outputs         []*Output              `protobuf:"bytes,6,rep,name=outputs,proto3" json:"outputs,omitempty"`
 	Progress        []*Progress            `protobuf:"bytes,7,rep,name=progress,proto3" json:"progress,omitempty"`
-	Draining        bool                   `protobuf:"varint,8,opt,name=draining,proto3" json:"draining,omitempty"`                                        // the worker is stopping and wants no new attempts
-	Isolation       string                 `protobuf:"bytes,9,opt,name=isolation,proto3" json:"isolation,omitempty"`                                       // see WorkerInfo; sent once on each stream
-	Resize          *Slots                 `protobuf:"bytes,30,opt,name=resize,proto3" json:"resize,omitempty"`                                            // new number of slots
-	Unanswered      bool                   `protobuf:"varint,430,opt,name=unanswered,proto3" json:"unanswered,omitempty"`                                  // the leader's echoes do not arrive, so the worker may soon close the connection
-	Checkpoints     []*CheckpointRequest   `protobuf:"bytes,440,rep,name=checkpoints,proto3" json:"checkpoints,omitempty"`                                 // only for attempts with Assign.may_checkpoint
+	Draining        bool                   `protobuf:"varint,8,opt,name=draining,proto3" json:"draining,omitempty"`       // the worker is stopping and wants no new attempts
+	Isolation       string                 `protobuf:"bytes,9,opt,name=isolation,proto3" json:"isolation,omitempty"`      // see WorkerInfo; sent once on each stream
+	Resize          *Slots                 `protobuf:"bytes,30,opt,name=resize,proto3" json:"resize,omitempty"`           // new number of slots
+	Unanswered      bool                   `protobuf:"varint,430,opt,name=unanswered,proto3" json:"unanswered,omitempty"` // the leader's echoes do not arrive, so the worker may soon close the connection
+	Checkpoints     []*CheckpointRequest   `protobuf:"bytes,440,rep,name=checkpoints,proto3" json:"checkpoints,omitempty"`
 	Use             *Use                   `protobuf:"bytes,470,opt,name=use,proto3" json:"use,omitempty"`                                                 // sent with a heartbeat when it has changed
 	IdleDrafts      []*DraftName           `protobuf:"bytes,1240,rep,name=idle_drafts,json=idleDrafts,proto3" json:"idle_drafts,omitempty"`                // have had no task for a while; the leader answers with Instruction.dropped_draft, or not at all
 	Pieces          []*WavePiece           `protobuf:"bytes,1260,rep,name=pieces,proto3" json:"pieces,omitempty"`                                          // of answers in sprints; only after a batch has arrived on this stream
@@ -15216,9 +15205,8 @@ type CheckpointRequest struct {
 	// Hash of the stamps of Assign.shared and of the results in Assign.after, or empty if there are none. An
 	// attempt loads only a checkpoint that was saved with the same basis.
 	Basis         []byte    `protobuf:"bytes,7,opt,name=basis,proto3" json:"basis,omitempty"`
-	Data          []byte    `protobuf:"bytes,8,opt,name=data,proto3" json:"data,omitempty"`                                 // the checkpoint to save; empty: load it
-	Files         *Manifest `protobuf:"bytes,9,opt,name=files,proto3" json:"files,omitempty"`                               // bundle of the files that a program saves with it; needs Assign.may_checkpoint_files
-	KnowsFiles    bool      `protobuf:"varint,10,opt,name=knows_files,json=knowsFiles,proto3" json:"knows_files,omitempty"` // always set, because a leader of release 0.11 refuses such files otherwise
+	Data          []byte    `protobuf:"bytes,8,opt,name=data,proto3" json:"data,omitempty"`   // the checkpoint to save; empty: load it
+	Files         *Manifest `protobuf:"bytes,9,opt,name=files,proto3" json:"files,omitempty"` // bundle of the files that a program saves with it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -15314,13 +15302,6 @@ func (x *CheckpointRequest) GetFiles() *Manifest {
 		return x.Files
 	}
 	return nil
-}
-
-func (x *CheckpointRequest) GetKnowsFiles() bool {
-	if x != nil {
-		return x.KnowsFiles
-	}
-	return false
 }
 
 // CheckpointReply answers a CheckpointRequest.
@@ -15591,7 +15572,6 @@ type Hello struct {
 	// Send an empty message in each interval beat, so that the worker notices the loss of the leader.
 	Echo         bool       `protobuf:"varint,31,opt,name=echo,proto3" json:"echo,omitempty"`
 	Level        uint64     `protobuf:"varint,400,opt,name=level,proto3" json:"level,omitempty"`                                   // highest feature level that a worker machine supports; 0 for other workers
-	Paced        bool       `protobuf:"varint,420,opt,name=paced,proto3" json:"paced,omitempty"`                                   // always set, because a leader of release 0.11 sends Instruction.pace only then
 	ReadSlots    uint32     `protobuf:"varint,165,opt,name=read_slots,json=readSlots,proto3" json:"read_slots,omitempty"`          // reads that it runs at the same time, beside its slots; 0: it takes none
 	Offers       *Resources `protobuf:"bytes,460,opt,name=offers,proto3" json:"offers,omitempty"`                                  // what the worker has; nil if it does not say
 	Lifetime     int64      `protobuf:"varint,461,opt,name=lifetime,proto3" json:"lifetime,omitempty"`                             // time from now until the worker ends; 0: no limit
@@ -15702,13 +15682,6 @@ func (x *Hello) GetLevel() uint64 {
 		return x.Level
 	}
 	return 0
-}
-
-func (x *Hello) GetPaced() bool {
-	if x != nil {
-		return x.Paced
-	}
-	return false
 }
 
 func (x *Hello) GetReadSlots() uint32 {
@@ -16116,7 +16089,7 @@ type Complete struct {
 	// (docs/develop/format.md).
 	Submits []*Submit `protobuf:"bytes,40,rep,name=submits,proto3" json:"submits,omitempty"`
 	// The next three fields describe the submits of a method. They are no part of Submit, so that no client can set them.
-	Timers      []*TimerChange `protobuf:"bytes,140,rep,name=timers,proto3" json:"timers,omitempty"`   // in the order of the method; see Assign.may_tie
+	Timers      []*TimerChange `protobuf:"bytes,140,rep,name=timers,proto3" json:"timers,omitempty"`   // in the order of the method
 	Replies     []string       `protobuf:"bytes,141,rep,name=replies,proto3" json:"replies,omitempty"` // IDs of the replies. Each runs after its request, which is an earlier submission
 	Misfits     []*Misfit      `protobuf:"bytes,142,rep,name=misfits,proto3" json:"misfits,omitempty"`
 	Access      *Access        `protobuf:"bytes,260,opt,name=access,proto3" json:"access,omitempty"`                              // for a transaction, instead of put and delete
@@ -16127,7 +16100,7 @@ type Complete struct {
 	// The only chunk of files, if the worker has not uploaded it; see Welcome.bundle_bytes. A leader that does not
 	// store it answers with Instruction.missing.
 	Bundle      []byte `protobuf:"bytes,501,opt,name=bundle,proto3" json:"bundle,omitempty"`
-	Removes     bool   `protobuf:"varint,1900,opt,name=removes,proto3" json:"removes,omitempty"`                             // with SUCCESS of a method, instead of put and delete: remove the namespace; see Assign.may_remove
+	Removes     bool   `protobuf:"varint,1900,opt,name=removes,proto3" json:"removes,omitempty"`                             // with SUCCESS of a method, instead of put and delete: remove the namespace
 	VotesToStop bool   `protobuf:"varint,160,opt,name=votes_to_stop,json=votesToStop,proto3" json:"votes_to_stop,omitempty"` // with SUCCESS and Assign.step: the code has called farm.VoteToStop
 	// With SUCCESS in a stretch: the draft on which the attempt has really run, as in StepPlace.
 	Stretch uint64 `protobuf:"varint,31,opt,name=stretch,proto3" json:"stretch,omitempty"`
@@ -16617,13 +16590,10 @@ func (x *Manifest) GetHashes() []byte {
 // their chunks as long as a task, a job or a schedule needs them. A bundle is a value that contains
 // files (docs/develop/format.md).
 type Attachments struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Program []*Executable          `protobuf:"bytes,1,rep,name=program,proto3" json:"program,omitempty"` // sorted by architecture
-	Shared  *Manifest              `protobuf:"bytes,2,opt,name=shared,proto3" json:"shared,omitempty"`   // bundle of the files that all inputs can read; workers cache it
-	Input   *Manifest              `protobuf:"bytes,3,opt,name=input,proto3" json:"input,omitempty"`     // bundle of the files of this task's input; for a large message: a Work with its inputs and encoded
-	// The same files without attributes. Stored work and clients of release 0.11 can have them. Workers ignore them.
-	PlainShared   *Manifest `protobuf:"bytes,1020,opt,name=plain_shared,json=plainShared,proto3" json:"plain_shared,omitempty"`
-	PlainInput    *Manifest `protobuf:"bytes,1021,opt,name=plain_input,json=plainInput,proto3" json:"plain_input,omitempty"`
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Program       []*Executable          `protobuf:"bytes,1,rep,name=program,proto3" json:"program,omitempty"` // sorted by architecture
+	Shared        *Manifest              `protobuf:"bytes,2,opt,name=shared,proto3" json:"shared,omitempty"`   // bundle of the files that all inputs can read; workers cache it
+	Input         *Manifest              `protobuf:"bytes,3,opt,name=input,proto3" json:"input,omitempty"`     // bundle of the files of this task's input; for a large message: a Work with its inputs and encoded
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -16675,20 +16645,6 @@ func (x *Attachments) GetShared() *Manifest {
 func (x *Attachments) GetInput() *Manifest {
 	if x != nil {
 		return x.Input
-	}
-	return nil
-}
-
-func (x *Attachments) GetPlainShared() *Manifest {
-	if x != nil {
-		return x.PlainShared
-	}
-	return nil
-}
-
-func (x *Attachments) GetPlainInput() *Manifest {
-	if x != nil {
-		return x.PlainInput
 	}
 	return nil
 }
@@ -16869,7 +16825,7 @@ func (x *PartsNeeded) GetNode() string {
 type PutParts struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Owner         string                 `protobuf:"bytes,1,opt,name=owner,proto3" json:"owner,omitempty"` // worker that sends the chunks; empty: a client
-	Parts         [][]byte               `protobuf:"bytes,2,rep,name=parts,proto3" json:"parts,omitempty"` // each has 1 byte to 2 MiB, or to 512 KiB below feature level 12
+	Parts         [][]byte               `protobuf:"bytes,2,rep,name=parts,proto3" json:"parts,omitempty"` // each has 1 byte to 2 MiB
 	Forwarded     bool                   `protobuf:"varint,3,opt,name=forwarded,proto3" json:"forwarded,omitempty"`
 	Staged        []string               `protobuf:"bytes,1680,rep,name=staged,proto3" json:"staged,omitempty"` // names of files with further chunks; see PartsNeeded.node
 	unknownFields protoimpl.UnknownFields
@@ -17556,23 +17512,10 @@ type Assign struct {
 	// Beside the slots that loops keep, a task outside loops starts only while fewer such tasks run; 0: no limit.
 	GuestSlots   uint32 `protobuf:"varint,110,opt,name=guest_slots,json=guestSlots,proto3" json:"guest_slots,omitempty"`
 	StretchSlots uint32 `protobuf:"varint,111,opt,name=stretch_slots,json=stretchSlots,proto3" json:"stretch_slots,omitempty"` // slots that the attempt must leave to the stretches on the worker
-	// The leader sets each of these flags for all work to which it applies, because a worker of release 0.11 does
-	// without the feature otherwise.
-	MayTie             bool `protobuf:"varint,140,opt,name=may_tie,json=mayTie,proto3" json:"may_tie,omitempty"`                                        // for methods: the report can have Complete.timers and Complete.replies
-	MayRemove          bool `protobuf:"varint,1901,opt,name=may_remove,json=mayRemove,proto3" json:"may_remove,omitempty"`                              // for methods: the report can have Complete.removes
-	MayWait            bool `protobuf:"varint,1671,opt,name=may_wait,json=mayWait,proto3" json:"may_wait,omitempty"`                                    // for handlers: the attempt can end as BLOCKED
-	MayCheckpoint      bool `protobuf:"varint,440,opt,name=may_checkpoint,json=mayCheckpoint,proto3" json:"may_checkpoint,omitempty"`                   // the leader answers a CheckpointRequest
-	MayCheckpointFiles bool `protobuf:"varint,690,opt,name=may_checkpoint_files,json=mayCheckpointFiles,proto3" json:"may_checkpoint_files,omitempty"`  // for programs: the leader stores CheckpointRequest.files
-	MayBlameWorker     bool `protobuf:"varint,600,opt,name=may_blame_worker,json=mayBlameWorker,proto3" json:"may_blame_worker,omitempty"`              // the attempt can end as UNFIT or DISTURBED
-	MayAttachArguments bool `protobuf:"varint,1640,opt,name=may_attach_arguments,json=mayAttachArguments,proto3" json:"may_attach_arguments,omitempty"` // a message can have its arguments in Attachments.input
-	MayKeepLargeFiles  bool `protobuf:"varint,1280,opt,name=may_keep_large_files,json=mayKeepLargeFiles,proto3" json:"may_keep_large_files,omitempty"`  // Complete.files can have more than 1 GiB of content
-	MayRenumber        bool `protobuf:"varint,1800,opt,name=may_renumber,json=mayRenumber,proto3" json:"may_renumber,omitempty"`                        // a stored variable can number its objects unlike a complete encoding
-	KnowsSteps         bool `protobuf:"varint,161,opt,name=knows_steps,json=knowsSteps,proto3" json:"knows_steps,omitempty"`                            // the code can use farm.Round
-	// Size in bytes that the bundle of an attempt with LEFTOVERS_KEEP can have. 0 below feature level 12, where such an attempt
-	// discards its files.
+	// Size in bytes that the bundle of an attempt with LEFTOVERS_KEEP can have. 0 for work that keeps no files.
 	DefaultFileRoom uint64  `protobuf:"varint,1910,opt,name=default_file_room,json=defaultFileRoom,proto3" json:"default_file_room,omitempty"`
 	Feeds           []*Feed `protobuf:"bytes,1911,rep,name=feeds,proto3" json:"feeds,omitempty"`                                // for the inputs of a stage: one for each job of JobSpec.from, and then of from_all
-	MayCutLong      bool    `protobuf:"varint,1917,opt,name=may_cut_long,json=mayCutLong,proto3" json:"may_cut_long,omitempty"` // the farm accepts chunks of up to 2 MiB; from feature level 12 on
+	MayCutLong      bool    `protobuf:"varint,1917,opt,name=may_cut_long,json=mayCutLong,proto3" json:"may_cut_long,omitempty"` // set for all work with namespaces, because a worker of release 0.12 cuts short chunks otherwise
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -17927,76 +17870,6 @@ func (x *Assign) GetStretchSlots() uint32 {
 		return x.StretchSlots
 	}
 	return 0
-}
-
-func (x *Assign) GetMayTie() bool {
-	if x != nil {
-		return x.MayTie
-	}
-	return false
-}
-
-func (x *Assign) GetMayRemove() bool {
-	if x != nil {
-		return x.MayRemove
-	}
-	return false
-}
-
-func (x *Assign) GetMayWait() bool {
-	if x != nil {
-		return x.MayWait
-	}
-	return false
-}
-
-func (x *Assign) GetMayCheckpoint() bool {
-	if x != nil {
-		return x.MayCheckpoint
-	}
-	return false
-}
-
-func (x *Assign) GetMayCheckpointFiles() bool {
-	if x != nil {
-		return x.MayCheckpointFiles
-	}
-	return false
-}
-
-func (x *Assign) GetMayBlameWorker() bool {
-	if x != nil {
-		return x.MayBlameWorker
-	}
-	return false
-}
-
-func (x *Assign) GetMayAttachArguments() bool {
-	if x != nil {
-		return x.MayAttachArguments
-	}
-	return false
-}
-
-func (x *Assign) GetMayKeepLargeFiles() bool {
-	if x != nil {
-		return x.MayKeepLargeFiles
-	}
-	return false
-}
-
-func (x *Assign) GetMayRenumber() bool {
-	if x != nil {
-		return x.MayRenumber
-	}
-	return false
-}
-
-func (x *Assign) GetKnowsSteps() bool {
-	if x != nil {
-		return x.KnowsSteps
-	}
-	return false
 }
 
 func (x *Assign) GetDefaultFileRoom() uint64 {
@@ -18368,7 +18241,6 @@ type StepPlace struct {
 	FallsBack          bool   `protobuf:"varint,37,opt,name=falls_back,json=fallsBack,proto3" json:"falls_back,omitempty"`                              // the loop heeds Complete.undraftable, and a draft goes on, empty, after a removal
 	HasDefaultInterval bool   `protobuf:"varint,38,opt,name=has_default_interval,json=hasDefaultInterval,proto3" json:"has_default_interval,omitempty"` // only with falls_back: no command has set the time between two stores
 	MayRepeat          bool   `protobuf:"varint,33,opt,name=may_repeat,json=mayRepeat,proto3" json:"may_repeat,omitempty"`                              // the loop has stretches, so a killed process is no failure, also outside a stretch
-	SurvivesDrain      bool   `protobuf:"varint,34,opt,name=survives_drain,json=survivesDrain,proto3" json:"survives_drain,omitempty"`                  // the loop stores the draft if its holder drains
 	// In a sprint, rounds of a stretch run without tasks. These fields have its number, which no other sprint has.
 	// Such a task runs no code, and counts for its draft.
 	OpensSprint   uint64 `protobuf:"varint,35,opt,name=opens_sprint,json=opensSprint,proto3" json:"opens_sprint,omitempty"`       // the task is the pattern of the calls of its member, from this round on
@@ -18473,13 +18345,6 @@ func (x *StepPlace) GetHasDefaultInterval() bool {
 func (x *StepPlace) GetMayRepeat() bool {
 	if x != nil {
 		return x.MayRepeat
-	}
-	return false
-}
-
-func (x *StepPlace) GetSurvivesDrain() bool {
-	if x != nil {
-		return x.SurvivesDrain
 	}
 	return false
 }
@@ -19223,7 +19088,7 @@ type ReadVariables struct {
 	// Task whose handler reads. If its token does not apply to a namespace, the key gets its stamp and the error DENIED.
 	Task string `protobuf:"bytes,1674,opt,name=task,proto3" json:"task,omitempty"`
 	// Random number of a scan. With pin, the scan holds the log index, and reads there. With at, it reads at the index that it
-	// holds, and the answer is CONFLICT if the hold has ended. A node of release 0.11 ignores this field and the next two.
+	// holds, and the answer is CONFLICT if the hold has ended.
 	Scan          uint64 `protobuf:"varint,17,opt,name=scan,proto3" json:"scan,omitempty"`
 	Release       bool   `protobuf:"varint,18,opt,name=release,proto3" json:"release,omitempty"`                      // with scan and at: end the hold
 	TypesOnly     bool   `protobuf:"varint,19,opt,name=types_only,json=typesOnly,proto3" json:"types_only,omitempty"` // with scan: leave out the values
@@ -21042,7 +20907,7 @@ type ChangeStep struct {
 	Change     ChangeStep_Change      `protobuf:"varint,2,opt,name=change,proto3,enum=farm.v1.ChangeStep_Change" json:"change,omitempty"`
 	Journal    []byte                 `protobuf:"bytes,60,opt,name=journal,proto3" json:"journal,omitempty"`                          // for RECEIVE: LoopJournal.id
 	NextBundle uint64                 `protobuf:"varint,61,opt,name=next_bundle,json=nextBundle,proto3" json:"next_bundle,omitempty"` // for RECEIVE: the client has all bundles below this number
-	// For STOP, from feature level 12 on: the loop also gives up its present round, unless that is below this
+	// For STOP: the loop also gives up its present round, unless that is below this
 	// one. So a repeated request does not cut the earlier rounds that the loop then computes again.
 	CutRound      uint64 `protobuf:"varint,150,opt,name=cut_round,json=cutRound,proto3" json:"cut_round,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -21176,15 +21041,16 @@ func (x *GetStep) GetJournal() *JournalQuery {
 
 // JournalQuery chooses the lists of a LoopJournal.
 type JournalQuery struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Output        bool                   `protobuf:"varint,1,opt,name=output,proto3" json:"output,omitempty"`
-	FromEntry     uint64                 `protobuf:"varint,2,opt,name=from_entry,json=fromEntry,proto3" json:"from_entry,omitempty"`       // LoopJournal.next_entry of an earlier answer
-	LastEntries   uint64                 `protobuf:"varint,3,opt,name=last_entries,json=lastEntries,proto3" json:"last_entries,omitempty"` // unless it is 0, the output begins with at most so many entries
-	Series        bool                   `protobuf:"varint,4,opt,name=series,proto3" json:"series,omitempty"`
-	Files         bool                   `protobuf:"varint,5,opt,name=files,proto3" json:"files,omitempty"`
-	FromBundle    uint64                 `protobuf:"varint,6,opt,name=from_bundle,json=fromBundle,proto3" json:"from_bundle,omitempty"`         // LoopJournal.next_bundle of an earlier answer
-	KnowsGaveWay  bool                   `protobuf:"varint,7,opt,name=knows_gave_way,json=knowsGaveWay,proto3" json:"knows_gave_way,omitempty"` // the client reads LoopJournal.gave_way; otherwise such a query fails
-	KnowsChanges  bool                   `protobuf:"varint,130,opt,name=knows_changes,json=knowsChanges,proto3" json:"knows_changes,omitempty"` // the client knows the entries of the kind "changed"; otherwise the output lacks them
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Output      bool                   `protobuf:"varint,1,opt,name=output,proto3" json:"output,omitempty"`
+	FromEntry   uint64                 `protobuf:"varint,2,opt,name=from_entry,json=fromEntry,proto3" json:"from_entry,omitempty"`       // LoopJournal.next_entry of an earlier answer
+	LastEntries uint64                 `protobuf:"varint,3,opt,name=last_entries,json=lastEntries,proto3" json:"last_entries,omitempty"` // unless it is 0, the output begins with at most so many entries
+	Series      bool                   `protobuf:"varint,4,opt,name=series,proto3" json:"series,omitempty"`
+	Files       bool                   `protobuf:"varint,5,opt,name=files,proto3" json:"files,omitempty"`
+	FromBundle  uint64                 `protobuf:"varint,6,opt,name=from_bundle,json=fromBundle,proto3" json:"from_bundle,omitempty"` // LoopJournal.next_bundle of an earlier answer
+	// Clients always set these two flags, and only nodes of release 0.12 read them.
+	KnowsGaveWay  bool `protobuf:"varint,7,opt,name=knows_gave_way,json=knowsGaveWay,proto3" json:"knows_gave_way,omitempty"` // the client reads LoopJournal.gave_way
+	KnowsChanges  bool `protobuf:"varint,130,opt,name=knows_changes,json=knowsChanges,proto3" json:"knows_changes,omitempty"` // the client knows the entries of the kind "changed"
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -22527,7 +22393,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x06GetKey\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x19\n" +
-	"\aencoded\x18\x96\x01 \x01(\bR\aencoded\"\xc0\x03\n" +
+	"\aencoded\x18\x96\x01 \x01(\bR\aencoded\"\xad\x03\n" +
 	"\x06SetKey\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -22539,14 +22405,13 @@ const file_farm_proto_rawDesc = "" +
 	"\arequest\x18\x98\x01 \x01(\tR\arequest\x12\x13\n" +
 	"\x04mode\x18\x99\x01 \x01(\rR\x04mode\x12\x19\n" +
 	"\aexample\x18\x9a\x01 \x01(\fR\aexample\x12\x13\n" +
-	"\x04drop\x18\x9b\x01 \x01(\bR\x04drop\x12\x19\n" +
-	"\alenient\x18\xf4\r \x01(\bR\alenient\x12&\n" +
+	"\x04drop\x18\x9b\x01 \x01(\bR\x04drop\x12&\n" +
 	"\x0edefault_engine\x18\x9c\x13 \x01(\tR\rdefaultEngine\x12\x1f\n" +
 	"\n" +
 	"rendezvous\x18\x82\x01 \x01(\tR\n" +
 	"rendezvous\x12\x13\n" +
 	"\x04name\x18\xaf\x13 \x01(\tR\x04name\x122\n" +
-	"\bprepared\x18\xa5\x01 \x01(\v2\x15.farm.v1.PreparedItemR\bprepared\"_\n" +
+	"\bprepared\x18\xa5\x01 \x01(\v2\x15.farm.v1.PreparedItemR\bpreparedJ\x06\b\xf4\r\x10\xf5\r\"_\n" +
 	"\fPreparedItem\x12\x14\n" +
 	"\x05types\x18\x01 \x01(\fR\x05types\x12\x12\n" +
 	"\x04form\x18\x02 \x01(\fR\x04form\x12%\n" +
@@ -23474,7 +23339,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x04rest\x18\x02 \x01(\x04R\x04rest\"C\n" +
 	"\tDraftName\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x18\n" +
-	"\astretch\x18\x02 \x01(\x04R\astretch\"\x8d\x02\n" +
+	"\astretch\x18\x02 \x01(\x04R\astretch\"\xf2\x01\n" +
 	"\x11CheckpointRequest\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
 	"\x04task\x18\x02 \x01(\tR\x04task\x12\x18\n" +
@@ -23484,10 +23349,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x04base\x18\x06 \x01(\x04R\x04base\x12\x14\n" +
 	"\x05basis\x18\a \x01(\fR\x05basis\x12\x12\n" +
 	"\x04data\x18\b \x01(\fR\x04data\x12'\n" +
-	"\x05files\x18\t \x01(\v2\x11.farm.v1.ManifestR\x05files\x12\x1f\n" +
-	"\vknows_files\x18\n" +
-	" \x01(\bR\n" +
-	"knowsFiles\"\xba\x01\n" +
+	"\x05files\x18\t \x01(\v2\x11.farm.v1.ManifestR\x05filesJ\x04\b\n" +
+	"\x10\v\"\xba\x01\n" +
 	"\x0fCheckpointReply\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12$\n" +
 	"\x05error\x18\x02 \x01(\v2\x0e.farm.v1.ErrorR\x05error\x12\x12\n" +
@@ -23507,7 +23370,7 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"call_bytes\x18\x03 \x01(\x03R\tcallBytes\"\x1d\n" +
 	"\x05Slots\x12\x14\n" +
-	"\x05slots\x18\x01 \x01(\rR\x05slots\"\xa4\x04\n" +
+	"\x05slots\x18\x01 \x01(\rR\x05slots\"\x95\x04\n" +
 	"\x05Hello\x12\x16\n" +
 	"\x06worker\x18\x01 \x01(\tR\x06worker\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x12\n" +
@@ -23519,8 +23382,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x03has\x18\n" +
 	" \x03(\tR\x03has\x12\x12\n" +
 	"\x04echo\x18\x1f \x01(\bR\x04echo\x12\x15\n" +
-	"\x05level\x18\x90\x03 \x01(\x04R\x05level\x12\x15\n" +
-	"\x05paced\x18\xa4\x03 \x01(\bR\x05paced\x12\x1e\n" +
+	"\x05level\x18\x90\x03 \x01(\x04R\x05level\x12\x1e\n" +
 	"\n" +
 	"read_slots\x18\xa5\x01 \x01(\rR\treadSlots\x12+\n" +
 	"\x06offers\x18\xcc\x03 \x01(\v2\x12.farm.v1.ResourcesR\x06offers\x12\x1b\n" +
@@ -23528,7 +23390,7 @@ const file_farm_proto_rawDesc = "" +
 	"\rdrain_timeout\x18x \x01(\x03R\fdrainTimeout\x12$\n" +
 	"\rlocal_address\x18\xe2\x04 \x01(\tR\flocalAddress\x12&\n" +
 	"\x0eremote_address\x18\xe3\x04 \x01(\tR\rremoteAddress\x12\x13\n" +
-	"\x04host\x18\xbf\t \x01(\x06R\x04host\"\xae\x01\n" +
+	"\x04host\x18\xbf\t \x01(\x06R\x04hostJ\x06\b\xa4\x03\x10\xa5\x03\"\xae\x01\n" +
 	"\tResources\x12\x12\n" +
 	"\x04cpus\x18\x01 \x01(\rR\x04cpus\x12\x16\n" +
 	"\x06memory\x18\x02 \x01(\x03R\x06memory\x129\n" +
@@ -23603,14 +23465,11 @@ const file_farm_proto_rawDesc = "" +
 	"\x05parts\x18\x04 \x01(\v2\x11.farm.v1.ManifestR\x05parts\"6\n" +
 	"\bManifest\x12\x12\n" +
 	"\x04size\x18\x01 \x01(\x04R\x04size\x12\x16\n" +
-	"\x06hashes\x18\x02 \x01(\fR\x06hashes\"\xfc\x01\n" +
+	"\x06hashes\x18\x02 \x01(\fR\x06hashes\"\xa0\x01\n" +
 	"\vAttachments\x12-\n" +
 	"\aprogram\x18\x01 \x03(\v2\x13.farm.v1.ExecutableR\aprogram\x12)\n" +
 	"\x06shared\x18\x02 \x01(\v2\x11.farm.v1.ManifestR\x06shared\x12'\n" +
-	"\x05input\x18\x03 \x01(\v2\x11.farm.v1.ManifestR\x05input\x125\n" +
-	"\fplain_shared\x18\xfc\a \x01(\v2\x11.farm.v1.ManifestR\vplainShared\x123\n" +
-	"\vplain_input\x18\xfd\a \x01(\v2\x11.farm.v1.ManifestR\n" +
-	"plainInput\"M\n" +
+	"\x05input\x18\x03 \x01(\v2\x11.farm.v1.ManifestR\x05inputJ\x06\b\xfc\a\x10\xfd\aJ\x06\b\xfd\a\x10\xfe\a\"M\n" +
 	"\n" +
 	"Executable\x12\x12\n" +
 	"\x04arch\x18\x01 \x01(\tR\x04arch\x12+\n" +
@@ -23667,7 +23526,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05lease\x18\x01 \x01(\x03R\x05lease\x12\x12\n" +
 	"\x04beat\x18\x02 \x01(\x03R\x04beat\x12!\n" +
 	"\fbundle_bytes\x18\x03 \x01(\x03R\vbundleBytes\x12\x18\n" +
-	"\adrained\x18\x04 \x01(\bR\adrained\"\xe6\x0e\n" +
+	"\adrained\x18\x04 \x01(\bR\adrained\"\xaf\f\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x1c\n" +
@@ -23723,24 +23582,13 @@ const file_farm_proto_rawDesc = "" +
 	"\x04step\x18\xa0\x01 \x01(\v2\x12.farm.v1.StepPlaceR\x04step\x12\x1f\n" +
 	"\vguest_slots\x18n \x01(\rR\n" +
 	"guestSlots\x12#\n" +
-	"\rstretch_slots\x18o \x01(\rR\fstretchSlots\x12\x18\n" +
-	"\amay_tie\x18\x8c\x01 \x01(\bR\x06mayTie\x12\x1e\n" +
-	"\n" +
-	"may_remove\x18\xed\x0e \x01(\bR\tmayRemove\x12\x1a\n" +
-	"\bmay_wait\x18\x87\r \x01(\bR\amayWait\x12&\n" +
-	"\x0emay_checkpoint\x18\xb8\x03 \x01(\bR\rmayCheckpoint\x121\n" +
-	"\x14may_checkpoint_files\x18\xb2\x05 \x01(\bR\x12mayCheckpointFiles\x12)\n" +
-	"\x10may_blame_worker\x18\xd8\x04 \x01(\bR\x0emayBlameWorker\x121\n" +
-	"\x14may_attach_arguments\x18\xe8\f \x01(\bR\x12mayAttachArguments\x120\n" +
-	"\x14may_keep_large_files\x18\x80\n" +
-	" \x01(\bR\x11mayKeepLargeFiles\x12\"\n" +
-	"\fmay_renumber\x18\x88\x0e \x01(\bR\vmayRenumber\x12 \n" +
-	"\vknows_steps\x18\xa1\x01 \x01(\bR\n" +
-	"knowsSteps\x12+\n" +
+	"\rstretch_slots\x18o \x01(\rR\fstretchSlots\x12+\n" +
 	"\x11default_file_room\x18\xf6\x0e \x01(\x04R\x0fdefaultFileRoom\x12$\n" +
 	"\x05feeds\x18\xf7\x0e \x03(\v2\r.farm.v1.FeedR\x05feeds\x12!\n" +
 	"\fmay_cut_long\x18\xfd\x0e \x01(\bR\n" +
-	"mayCutLong\"\xbb\x01\n" +
+	"mayCutLongJ\x06\b\x8c\x01\x10\x8d\x01J\x06\b\xa1\x01\x10\xa2\x01J\x06\b\xb8\x03\x10\xb9\x03J\x06\b\xd8\x04\x10\xd9\x04J\x06\b\xb2\x05\x10\xb3\x05J\x06\b\x80\n" +
+	"\x10\x81\n" +
+	"J\x06\b\xe8\f\x10\xe9\fJ\x06\b\x87\r\x10\x88\rJ\x06\b\x88\x0e\x10\x89\x0eJ\x06\b\xed\x0e\x10\xee\x0e\"\xbb\x01\n" +
 	"\x04Feed\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12\x18\n" +
 	"\acreated\x18\x02 \x01(\x03R\acreated\x12\x10\n" +
@@ -23767,7 +23615,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05first\x18\x05 \x01(\x04R\x05first\"Y\n" +
 	"\fProductReply\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x121\n" +
-	"\bproducts\x18\x02 \x03(\v2\x15.farm.v1.ProductRangeR\bproducts\"\x9b\x03\n" +
+	"\bproducts\x18\x02 \x03(\v2\x15.farm.v1.ProductRangeR\bproducts\"\xfa\x02\n" +
 	"\tStepPlace\x12\x14\n" +
 	"\x05round\x18\x01 \x01(\x04R\x05round\x12\x1a\n" +
 	"\bposition\x18\x02 \x01(\x11R\bposition\x12\x1d\n" +
@@ -23781,10 +23629,9 @@ const file_farm_proto_rawDesc = "" +
 	"falls_back\x18% \x01(\bR\tfallsBack\x120\n" +
 	"\x14has_default_interval\x18& \x01(\bR\x12hasDefaultInterval\x12\x1d\n" +
 	"\n" +
-	"may_repeat\x18! \x01(\bR\tmayRepeat\x12%\n" +
-	"\x0esurvives_drain\x18\" \x01(\bR\rsurvivesDrain\x12!\n" +
+	"may_repeat\x18! \x01(\bR\tmayRepeat\x12!\n" +
 	"\fopens_sprint\x18# \x01(\x04R\vopensSprint\x12%\n" +
-	"\x0ereports_sprint\x18$ \x01(\x04R\rreportsSprint\"\xc3\x01\n" +
+	"\x0ereports_sprint\x18$ \x01(\x04R\rreportsSprintJ\x04\b\"\x10#\"\xc3\x01\n" +
 	"\n" +
 	"Dependency\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x14\n" +
@@ -24719,122 +24566,120 @@ var file_farm_proto_depIdxs = []int32{
 	170, // 273: farm.v1.Attachments.program:type_name -> farm.v1.Executable
 	168, // 274: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
 	168, // 275: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	168, // 276: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
-	168, // 277: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
-	168, // 278: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	10,  // 279: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	10,  // 280: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	10,  // 281: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	178, // 282: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	179, // 283: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	180, // 284: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	164, // 285: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	164, // 286: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	164, // 287: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	164, // 288: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	154, // 289: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	179, // 290: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	152, // 291: farm.v1.Instruction.dropped_draft:type_name -> farm.v1.DraftName
-	151, // 292: farm.v1.Instruction.piece:type_name -> farm.v1.WavePiece
-	184, // 293: farm.v1.Instruction.products:type_name -> farm.v1.ProductReply
-	65,  // 294: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	190, // 295: farm.v1.Assign.load:type_name -> farm.v1.Load
-	191, // 296: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	168, // 297: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	186, // 298: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	187, // 299: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
-	159, // 300: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	169, // 301: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	185, // 302: farm.v1.Assign.step:type_name -> farm.v1.StepPlace
-	181, // 303: farm.v1.Assign.feeds:type_name -> farm.v1.Feed
-	182, // 304: farm.v1.Feed.products:type_name -> farm.v1.ProductRange
-	83,  // 305: farm.v1.ProductRange.error:type_name -> farm.v1.TaskError
-	84,  // 306: farm.v1.ProductRange.results:type_name -> farm.v1.Outcome
-	168, // 307: farm.v1.ProductRange.large_result:type_name -> farm.v1.Manifest
-	168, // 308: farm.v1.ProductRange.files:type_name -> farm.v1.Manifest
-	182, // 309: farm.v1.ProductReply.products:type_name -> farm.v1.ProductRange
-	168, // 310: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	167, // 311: farm.v1.Load.items:type_name -> farm.v1.Item
-	192, // 312: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	164, // 313: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	193, // 314: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	167, // 315: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	193, // 316: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	195, // 317: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	50,  // 318: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	167, // 319: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	194, // 320: farm.v1.Commit.access:type_name -> farm.v1.Access
-	49,  // 321: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	193, // 322: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	193, // 323: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	199, // 324: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	112, // 325: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	10,  // 326: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	200, // 327: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	200, // 328: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	10,  // 329: farm.v1.StoreLoopsReply.error:type_name -> farm.v1.Error
-	10,  // 330: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	211, // 331: farm.v1.Security.token:type_name -> farm.v1.Token
-	211, // 332: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	211, // 333: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	220, // 334: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	15,  // 335: farm.v1.OpenStep.task:type_name -> farm.v1.Submit
-	5,   // 336: farm.v1.ChangeStep.change:type_name -> farm.v1.ChangeStep.Change
-	230, // 337: farm.v1.GetStep.journal:type_name -> farm.v1.JournalQuery
-	232, // 338: farm.v1.LoopJournal.output:type_name -> farm.v1.LoopEntry
-	233, // 339: farm.v1.LoopJournal.files:type_name -> farm.v1.LoopFiles
-	168, // 340: farm.v1.LoopFiles.files:type_name -> farm.v1.Manifest
-	232, // 341: farm.v1.Step.warnings:type_name -> farm.v1.LoopEntry
-	231, // 342: farm.v1.Step.journal:type_name -> farm.v1.LoopJournal
-	247, // 343: farm.v1.Step.obstacles:type_name -> farm.v1.Step.ObstaclesEntry
-	81,  // 344: farm.v1.Step.failed:type_name -> farm.v1.Task
-	235, // 345: farm.v1.LoopList.loops:type_name -> farm.v1.Step
-	235, // 346: farm.v1.LoopList.finished:type_name -> farm.v1.Step
-	6,   // 347: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	8,   // 348: farm.v1.Farm.One:input_type -> farm.v1.Call
-	146, // 349: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	225, // 350: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	150, // 351: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	161, // 352: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	163, // 353: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	171, // 354: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	173, // 355: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	175, // 356: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	137, // 357: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
-	175, // 358: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
-	139, // 359: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
-	141, // 360: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
-	201, // 361: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	202, // 362: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	206, // 363: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	203, // 364: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	204, // 365: farm.v1.Peers.StoreLoops:input_type -> farm.v1.StoreLoopsRequest
-	208, // 366: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	7,   // 367: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	9,   // 368: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	147, // 369: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	226, // 370: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	177, // 371: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	162, // 372: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	163, // 373: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	172, // 374: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	174, // 375: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	176, // 376: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	138, // 377: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
-	176, // 378: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
-	140, // 379: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
-	142, // 380: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
-	135, // 381: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	207, // 382: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	207, // 383: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	207, // 384: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	205, // 385: farm.v1.Peers.StoreLoops:output_type -> farm.v1.StoreLoopsReply
-	209, // 386: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	367, // [367:387] is the sub-list for method output_type
-	347, // [347:367] is the sub-list for method input_type
-	347, // [347:347] is the sub-list for extension type_name
-	347, // [347:347] is the sub-list for extension extendee
-	0,   // [0:347] is the sub-list for field type_name
+	168, // 276: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	10,  // 277: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	10,  // 278: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	10,  // 279: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	178, // 280: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	179, // 281: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	180, // 282: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	164, // 283: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	164, // 284: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	164, // 285: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	164, // 286: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	154, // 287: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	179, // 288: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	152, // 289: farm.v1.Instruction.dropped_draft:type_name -> farm.v1.DraftName
+	151, // 290: farm.v1.Instruction.piece:type_name -> farm.v1.WavePiece
+	184, // 291: farm.v1.Instruction.products:type_name -> farm.v1.ProductReply
+	65,  // 292: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	190, // 293: farm.v1.Assign.load:type_name -> farm.v1.Load
+	191, // 294: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	168, // 295: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	186, // 296: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	187, // 297: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
+	159, // 298: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	169, // 299: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	185, // 300: farm.v1.Assign.step:type_name -> farm.v1.StepPlace
+	181, // 301: farm.v1.Assign.feeds:type_name -> farm.v1.Feed
+	182, // 302: farm.v1.Feed.products:type_name -> farm.v1.ProductRange
+	83,  // 303: farm.v1.ProductRange.error:type_name -> farm.v1.TaskError
+	84,  // 304: farm.v1.ProductRange.results:type_name -> farm.v1.Outcome
+	168, // 305: farm.v1.ProductRange.large_result:type_name -> farm.v1.Manifest
+	168, // 306: farm.v1.ProductRange.files:type_name -> farm.v1.Manifest
+	182, // 307: farm.v1.ProductReply.products:type_name -> farm.v1.ProductRange
+	168, // 308: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	167, // 309: farm.v1.Load.items:type_name -> farm.v1.Item
+	192, // 310: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	164, // 311: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	193, // 312: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	167, // 313: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	193, // 314: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	195, // 315: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	50,  // 316: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	167, // 317: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	194, // 318: farm.v1.Commit.access:type_name -> farm.v1.Access
+	49,  // 319: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	193, // 320: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	193, // 321: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	199, // 322: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	112, // 323: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	10,  // 324: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	200, // 325: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	200, // 326: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	10,  // 327: farm.v1.StoreLoopsReply.error:type_name -> farm.v1.Error
+	10,  // 328: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	211, // 329: farm.v1.Security.token:type_name -> farm.v1.Token
+	211, // 330: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	211, // 331: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	220, // 332: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	15,  // 333: farm.v1.OpenStep.task:type_name -> farm.v1.Submit
+	5,   // 334: farm.v1.ChangeStep.change:type_name -> farm.v1.ChangeStep.Change
+	230, // 335: farm.v1.GetStep.journal:type_name -> farm.v1.JournalQuery
+	232, // 336: farm.v1.LoopJournal.output:type_name -> farm.v1.LoopEntry
+	233, // 337: farm.v1.LoopJournal.files:type_name -> farm.v1.LoopFiles
+	168, // 338: farm.v1.LoopFiles.files:type_name -> farm.v1.Manifest
+	232, // 339: farm.v1.Step.warnings:type_name -> farm.v1.LoopEntry
+	231, // 340: farm.v1.Step.journal:type_name -> farm.v1.LoopJournal
+	247, // 341: farm.v1.Step.obstacles:type_name -> farm.v1.Step.ObstaclesEntry
+	81,  // 342: farm.v1.Step.failed:type_name -> farm.v1.Task
+	235, // 343: farm.v1.LoopList.loops:type_name -> farm.v1.Step
+	235, // 344: farm.v1.LoopList.finished:type_name -> farm.v1.Step
+	6,   // 345: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	8,   // 346: farm.v1.Farm.One:input_type -> farm.v1.Call
+	146, // 347: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	225, // 348: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	150, // 349: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	161, // 350: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	163, // 351: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	171, // 352: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	173, // 353: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	175, // 354: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	137, // 355: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
+	175, // 356: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
+	139, // 357: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
+	141, // 358: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
+	201, // 359: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	202, // 360: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	206, // 361: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	203, // 362: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	204, // 363: farm.v1.Peers.StoreLoops:input_type -> farm.v1.StoreLoopsRequest
+	208, // 364: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	7,   // 365: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	9,   // 366: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	147, // 367: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	226, // 368: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	177, // 369: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	162, // 370: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	163, // 371: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	172, // 372: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	174, // 373: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	176, // 374: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	138, // 375: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
+	176, // 376: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
+	140, // 377: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
+	142, // 378: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
+	135, // 379: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	207, // 380: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	207, // 381: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	207, // 382: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	205, // 383: farm.v1.Peers.StoreLoops:output_type -> farm.v1.StoreLoopsReply
+	209, // 384: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	365, // [365:385] is the sub-list for method output_type
+	345, // [345:365] is the sub-list for method input_type
+	345, // [345:345] is the sub-list for extension type_name
+	345, // [345:345] is the sub-list for extension extendee
+	0,   // [0:345] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }

@@ -1023,7 +1023,7 @@ type PeersClient interface {
 	Join(ctx context.Context, in *JoinRequest, opts ...grpc.CallOption) (*JoinReply, error)
 	Remove(ctx context.Context, in *RemoveRequest, opts ...grpc.CallOption) (*JoinReply, error)
 	HandOver(ctx context.Context, in *HandOverRequest, opts ...grpc.CallOption) (*JoinReply, error)
-	// StoreLoops asks the leader to let all loops store, because the calling node stops. It needs feature level 12.
+	// StoreLoops asks the leader to let all loops store, because the calling node stops.
 	StoreLoops(ctx context.Context, in *StoreLoopsRequest, opts ...grpc.CallOption) (*StoreLoopsReply, error)
 	// GetTrust returns the keys of a secured farm. Only members can call it.
 	GetTrust(ctx context.Context, in *TrustRequest, opts ...grpc.CallOption) (*TrustReply, error)
@@ -1107,7 +1107,7 @@ type PeersServer interface {
 	Join(context.Context, *JoinRequest) (*JoinReply, error)
 	Remove(context.Context, *RemoveRequest) (*JoinReply, error)
 	HandOver(context.Context, *HandOverRequest) (*JoinReply, error)
-	// StoreLoops asks the leader to let all loops store, because the calling node stops. It needs feature level 12.
+	// StoreLoops asks the leader to let all loops store, because the calling node stops.
 	StoreLoops(context.Context, *StoreLoopsRequest) (*StoreLoopsReply, error)
 	// GetTrust returns the keys of a secured farm. Only members can call it.
 	GetTrust(context.Context, *TrustRequest) (*TrustReply, error)

@@ -21,10 +21,6 @@ const (
 	Long
 )
 
-// LongLevel is the feature level from which a farm accepts the chunks of Long. A farm's feature
-// level tells which formats and rules all its nodes support.
-const LongLevel = 12
-
 // Sizes of the chunks of Long, in bytes. The content determines their ends.
 const (
 	// The first chunk of a variable passes through the Raft log, and is rewritten whenever a length
@@ -42,14 +38,6 @@ var (
 	firstRule = rule{minBytes: MinFirstBytes, maxBytes: MaxFirstBytes, threshold: 1 << 52}
 	longRule  = rule{minBytes: minLongBytes, maxBytes: MaxLongBytes, threshold: 1 << 46}
 )
-
-// CuttingAt returns the cutting for a farm with the given feature level.
-func CuttingAt(level uint64) Cutting {
-	if level < LongLevel {
-		return Short
-	}
-	return Long
-}
 
 // MaxBytes returns the size of the longest chunk.
 func (c Cutting) MaxBytes() int {

@@ -29,7 +29,4 @@ func TestLongChunksHaveTheirSizes(t *testing.T) {
 	if !slices.EqualFunc(plain[1:], moved[1:], bytes.Equal) {
 		t.Error("a head changes more than the first chunk")
 	}
-	if short := slices.Collect(CuttingAt(LongLevel - 1).Cut(random)); !slices.EqualFunc(short, slices.Collect(Cut(random)), bytes.Equal) {
-		t.Error("a farm below LongLevel gets other chunks than those of Cut")
-	}
 }

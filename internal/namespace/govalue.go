@@ -3,7 +3,6 @@ package namespace
 import (
 	"errors"
 	"fmt"
-	"strings"
 
 	"farm/internal/base/memory/headroom"
 	"farm/internal/namespace/internal/item"
@@ -19,7 +18,6 @@ import (
 //  1. The namespace's structs gain the fields that the client's structs have (typescope.go).
 //  2. The variable gets the client's version of its type (retype.go).
 //  3. A type that was inferred from an earlier value becomes wider.
-//  4. For old clients, the fields that the variable lacks are dropped with a warning.
 //
 // An error for which headroom.IsRefusal holds means that the process lacks memory. It says nothing
 // about the value, so no further remedy is tried after it.
@@ -114,14 +112,10 @@ func (g Given) assignExisting(items Items, name string, variable item.Var) (assi
 	}
 
 	// Remedy 3, unless the namespace has a conflicting declaration of the client's type.
-	a, err := converted, withCause(convertErr, declareErr)
-	if !errors.Is(declareErr, errRedeclare) {
-		a, err = g.widen(items, variable, convertErr)
+	if errors.Is(declareErr, errRedeclare) {
+		return converted, withCause(convertErr, declareErr)
 	}
-	if isMismatch(err) { // remedy 4
-		return g.withoutUnknownFields(items, variable, err)
-	}
-	return a, err
+	return g.widen(items, variable, convertErr)
 }
 
 // isDeclared reports whether the client has declared the variable with its Go type, so that the
@@ -148,22 +142,6 @@ func (g Given) retypeAfterRefusal(refusal error, items Items, name, oldType stri
 		return a, fmt.Errorf("%w; %w", refusal, err)
 	}
 	return a, err
-}
-
-// withoutUnknownFields returns an undeclared value without the fields that the variable's type
-// lacks, or else the refusal.
-func (g Given) withoutUnknownFields(items Items, variable item.Var, refusal error) (assignment, error) {
-	if g.Warn == nil || !g.Unit || g.Strict || g.Mode == gotypes.Exact {
-		return assignment{}, refusal
-	}
-	data, ignored, err := g.Mode.ConvertKnownFields(variable.Data, g.Value, valuejson.ReadOptions{Methods: declaredMethods(items)})
-	switch {
-	case isMismatch(err):
-		return assignment{}, refusal
-	case err == nil:
-		g.Warn(fmt.Sprintf("a variable of the type %s has no place for %s, so farm ignores that part of the value", variable.Type, strings.Join(ignored, ", ")))
-	}
-	return assignment{typ: variable.Type, data: data}, err
 }
 
 // widen handles a struct that no longer fits the type which an earlier value of it has given the

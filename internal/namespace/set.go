@@ -60,9 +60,6 @@ type Given struct {
 	// Variables returns all variables of the namespace, of which large ones need only their
 	// VariableHead. It is nil if the items have them all.
 	Variables func() Items
-	// Warn gets a notice about the fields of a unit that an existing variable lacks. If it is nil,
-	// such fields are an error. Only clients of release 0.11 ask for the notice.
-	Warn func(notice string)
 	// Engine becomes the engine of the namespace, unless it is "". Set it only if the namespace is
 	// empty.
 	Engine string

@@ -316,7 +316,7 @@ func encodeSubmission(req *request, submissions []namespace.Submission, i int) (
 	if req.defaultEngine != "" && taskopts.RunsCell(submit) {
 		submit.Work.DefaultEngine = req.defaultEngine
 	}
-	if req.omitsJSON && lacksJSON(submit.Work) { // older workers need the JSON
+	if req.omitsJSON && lacksJSON(submit.Work) {
 		submit.Needs = kinds.WithLevel(submit.Needs, kinds.ArgumentsLevel)
 	}
 	if i > 0 && slices.EqualFunc(submissions[i].Encoded, submissions[i-1].Encoded, bytes.Equal) {

@@ -19,7 +19,7 @@ import (
 
 // The report of an attempt is one entry of the log, so it has little space for messages. The
 // arguments that do not fit travel in chunks, as the attached input of their task. Such a task
-// needs kinds.ArgumentsLevel, so older workers do not get it.
+// needs kinds.ArgumentsLevel, because the leader accepts the attached input only then.
 
 // argumentBytes returns the size of the arguments of a message, and 0 for other tasks.
 func argumentBytes(s *api.Submit) (size int) {

@@ -95,7 +95,7 @@ func (e *cellExecutor) applyPatches(p *process, resp *response, cr *childRequest
 	}
 	for key, patch := range resp.patches {
 		// Patch returns nil for a missing base too.
-		item := bases[key].Patch(patch.edits, cr.attempt.Cutting())
+		item := bases[key].Patch(patch.edits, chunk.Long)
 		if item == nil || bases[key].Size() != patch.baseBytes {
 			resp.failure = &outcome.Failure{Kind: outcome.Internal, Message: fmt.Sprintf("the cell's process has sent an invalid change of %.64q", key)}
 			resp.retireChild = true
@@ -108,7 +108,7 @@ func (e *cellExecutor) applyPatches(p *process, resp *response, cr *childRequest
 
 // changes returns all changes of the task's own namespace.
 func (resp *response) changes(cr *childRequest) attempts.ItemDelta {
-	d := attempts.ItemDelta{Put: resp.delta.Put, Delete: resp.delta.Delete, Cutting: cr.attempt.Cutting(), Bases: cr.largeItems}
+	d := attempts.ItemDelta{Put: resp.delta.Put, Delete: resp.delta.Delete, Cutting: chunk.Long, Bases: cr.largeItems}
 	for key, item := range resp.patched {
 		d.PutLarge(key, item)
 	}

@@ -42,11 +42,5 @@ func Refusal(r record.Result) *api.Error {
 	if r.Passing { // the reason is temporary, so the same command can succeed later
 		refusal.Reason = api.Reason_NO_ROOM
 	}
-	// Anew is set if a step or loop conflicts with what an earlier run of its script has left in
-	// the namespaces. The advice in the message is for clients of release 0.11. Newer clients read
-	// api.Error.Replay, which package service adds.
-	if r.Anew != nil {
-		refusal.Message += "; to begin anew, remove the namespaces of the script; to go on with the present values, add --resume '{}' (Resume)"
-	}
 	return refusal
 }

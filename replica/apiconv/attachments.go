@@ -1,7 +1,6 @@
 package apiconv
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 
@@ -42,22 +41,7 @@ func attachmentsOf(given *api.Attachments) (attached *record.Attachments, err er
 	if attached.Input, err = transfer.DecodeManifest(given.Input); err != nil {
 		return nil, fmt.Errorf("invalid input files: %w", err)
 	}
-	if attached.PlainShared, err = plainTwinOf(attached.Shared, given.PlainShared); err != nil {
-		return nil, fmt.Errorf("invalid shared files: %w", err)
-	}
-	if attached.PlainInput, err = plainTwinOf(attached.Input, given.PlainInput); err != nil {
-		return nil, fmt.Errorf("invalid input files: %w", err)
-	}
 	return attached, nil
-}
-
-// plainTwinOf converts the plain twin of a bundle: the same files without attributes, which clients
-// of release 0.11 can send. Both arguments can be nil.
-func plainTwinOf(bundle *chunk.Manifest, twin *api.Manifest) (*chunk.Manifest, error) {
-	if bundle == nil && twin != nil {
-		return nil, errors.New("a plain twin needs its bundle")
-	}
-	return transfer.DecodeManifest(twin)
 }
 
 // Attachments describes attachments for workers and clients. It returns nil for nil.
@@ -82,11 +66,7 @@ func describeAttachments(a *record.Attachments, describeManifest func(*chunk.Man
 	if a == nil {
 		return nil
 	}
-	desc := &api.Attachments{
-		Shared:      describeManifest(a.Shared),
-		Input:       transfer.EncodeManifest(a.Input),
-		PlainShared: describeManifest(a.PlainShared),
-	}
+	desc := &api.Attachments{Shared: describeManifest(a.Shared), Input: transfer.EncodeManifest(a.Input)}
 	for i := range a.Program {
 		desc.Program = append(desc.Program, &api.Executable{Arch: a.Program[i].Arch, Content: describeManifest(&a.Program[i].Content)})
 	}

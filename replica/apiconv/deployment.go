@@ -80,11 +80,8 @@ func deployPattern(req *api.Deploy) (*record.Deploy, error) {
 	if asked.Slots > 0 {
 		needs = kinds.WithLevel(needs, kinds.OwnSlotsLevel)
 	}
-	if attached := opts.Attached; attached != nil {
-		attached.PlainShared = nil      // the copy of the bundle without file attributes, which no worker reads
-		if len(attached.Program) == 1 { // the program was built for only one architecture
-			needs = append(needs, kinds.ArchCapability(attached.Program[0].Arch))
-		}
+	if attached := opts.Attached; attached != nil && len(attached.Program) == 1 { // the program was built for only one architecture
+		needs = append(needs, kinds.ArchCapability(attached.Program[0].Arch))
 	}
 	deployment := record.Deployment{
 		Pattern:     asked.Pattern,

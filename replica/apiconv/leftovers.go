@@ -8,7 +8,6 @@ import (
 	"farm/internal/api"
 	"farm/scheduler"
 	"farm/scheduler/record"
-	"farm/scheduler/since"
 )
 
 // Leftovers are the files that a task creates. A request can ask to keep them, ask to discard them,
@@ -44,7 +43,7 @@ func differsOnlyInDefault(oldBody, askedBody []byte) bool {
 // such files may take. It does nothing if the task has asked to keep its files.
 func MarkDefaultFiles(s *scheduler.State, report *record.Complete, space uint64) {
 	task := s.Task(report.Task)
-	if task == nil || task.State != record.Running || s.Level < since.DefaultFiles {
+	if task == nil || task.State != record.Running {
 		return
 	}
 	// A message can inherit the choice. Lent has the fields of Work that it gets from its step or
@@ -54,24 +53,4 @@ func MarkDefaultFiles(s *scheduler.State, report *record.Complete, space uint64)
 	if proto.Unmarshal(merged, &work) == nil && !work.KeepFiles {
 		report.DefaultSpace = space
 	}
-}
-
-// AskForDefaultFiles returns the body of a task for a worker of release 0.11, which keeps files
-// only on request. It turns the default into such a request, except for a task in a namespace and
-// for a batch of several inputs. A batch cannot have KeepFiles.
-func AskForDefaultFiles(s *scheduler.State, task *record.Task, body []byte) []byte {
-	var work api.Work
-	if task.Namespace != "" || proto.Unmarshal(body, &work) != nil || len(work.Inputs) > 1 {
-		return body
-	}
-	var spec api.JobSpec // stays empty unless the task leaves the choice to its job
-	if job := s.Job(task.Job); job != nil && work.Leftovers == api.Leftovers_LEFTOVERS_UNSTATED {
-		_ = proto.Unmarshal(job.Body, &spec) // the worker reports a job that cannot be read
-	}
-	if !work.KeepsFiles() && !spec.KeepsFiles() {
-		return body
-	}
-	request, _ := proto.Marshal(&api.Work{KeepFiles: true}) // a bool always has an encoding
-	// The worker decodes the two concatenated messages as one.
-	return slices.Concat(body, request)
 }

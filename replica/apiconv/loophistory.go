@@ -36,9 +36,6 @@ func addLoopHistory(desc *api.Step, s *scheduler.State, token *record.Token, que
 		}
 	}
 	history.Warnings = slices.DeleteFunc(history.Warnings, isSteering)
-	if !query.GetKnowsChanges() { // an older client would print these entries as standard output
-		history.Output = slices.DeleteFunc(history.Output, isSteering)
-	}
 	desc.Value, desc.ValueRound = text.Valid(history.Value), history.ValueRound
 	desc.Warnings = describeLoopEntries(history.Warnings)
 	addLoopSpace(desc, history)

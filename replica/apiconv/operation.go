@@ -13,7 +13,6 @@ import (
 	"farm/internal/work/nsimport"
 	"farm/scheduler"
 	"farm/scheduler/record"
-	"farm/scheduler/since"
 )
 
 // OperationOf turns a call of a client into an Operation, which a node runs in three steps: it
@@ -254,8 +253,8 @@ func ShowJob(id string) View {
 func openJob(req *api.OpenJob) *Operation {
 	// The reply compares the existing job with the command, so both functions share it.
 	cmd := &record.OpenJob{ID: req.Id, Fold: req.Spec.GetFoldNamespace(), Earlier: earlierJobs(req.Spec)}
-	command := func(s *scheduler.State, _ int64) (record.Command, error) {
-		if err := completeOpenJob(cmd, req.Spec, s.Level); err != nil {
+	command := func(*scheduler.State, int64) (record.Command, error) {
+		if err := completeOpenJob(cmd, req.Spec); err != nil {
 			return nil, err
 		}
 		return cmd, nil
@@ -274,7 +273,7 @@ func openJob(req *api.OpenJob) *Operation {
 }
 
 // completeOpenJob checks the spec of a job, and adds it to the command that opens the job.
-func completeOpenJob(cmd *record.OpenJob, spec *api.JobSpec, level uint64) (err error) {
+func completeOpenJob(cmd *record.OpenJob, spec *api.JobSpec) (err error) {
 	if spec == nil {
 		return errors.New("the job has no work")
 	}
@@ -285,7 +284,7 @@ func completeOpenJob(cmd *record.OpenJob, spec *api.JobSpec, level uint64) (err 
 		return err
 	}
 	cmd.Work = kinds.Of(spec.Kind, spec.Handler).Stated()
-	if cmd.Body, err = proto.Marshal(specToStore(spec, level)); err != nil {
+	if cmd.Body, err = proto.Marshal(specToStore(spec)); err != nil {
 		return fmt.Errorf("cannot encode the job: %w", err)
 	}
 	hasFold := cmd.Fold != ""
@@ -298,11 +297,9 @@ func completeOpenJob(cmd *record.OpenJob, spec *api.JobSpec, level uint64) (err 
 }
 
 // specToStore returns the spec of a request in the form in which the job stores it.
-func specToStore(spec *api.JobSpec, level uint64) *api.JobSpec {
+func specToStore(spec *api.JobSpec) *api.JobSpec {
 	hasFold := spec.FoldNamespace != ""
-	// Below that feature level, the farm keeps created files only on request.
-	lacksDefault := spec.Leftovers == api.Leftovers_LEFTOVERS_KEEP && level < since.DefaultFiles
-	if spec.Attached == nil && !hasFold && !lacksDefault {
+	if spec.Attached == nil && !hasFold {
 		return spec
 	}
 	stored := proto.CloneOf(spec)
@@ -310,10 +307,6 @@ func specToStore(spec *api.JobSpec, level uint64) *api.JobSpec {
 	// A new fold matches the JSON keys of results like those of inputs. A job of release 0.11 lacks
 	// the flag, so that its total does not change.
 	stored.FoldMatchesKeys = hasFold
-	if lacksDefault { // the job must not claim to keep files
-		const keepsFiles = false
-		stored.Leftovers = api.LeftoversOf(spec.Kind, keepsFiles)
-	}
 	return stored
 }
 

@@ -15,7 +15,6 @@ import (
 	"farm/internal/work/names"
 	"farm/scheduler"
 	"farm/scheduler/record"
-	"farm/scheduler/since"
 )
 
 // A schedule submits a task at each time of a cron expression, which is called firing. The
@@ -127,20 +126,18 @@ const maxFiredBytes = 4 * record.MaxBodyBytes
 
 // FireSchedule returns the command that fires a schedule for its due times. It returns an error if
 // this build cannot read the schedule.
-func FireSchedule(schedule *record.Schedule, now int64, level uint64) (*record.FireSchedule, error) {
+func FireSchedule(schedule *record.Schedule, now int64) (*record.FireSchedule, error) {
 	plan, err := newPlan(schedule.Spec, schedule.Zone)
 	if err != nil {
 		return nil, err
 	}
 	cmd := &record.FireSchedule{Name: schedule.Name, Revision: schedule.Revision, From: schedule.Next}
 	cmd.Times, cmd.Next = plan.due(schedule.CatchUp, schedule.Next, now)
-	if level >= since.CountedMisses { // count the times that the catch-up policy skips
-		firstRun := cmd.Next
-		if len(cmd.Times) > 0 {
-			firstRun = cmd.Times[0]
-		}
-		cmd.Missed = plan.count(schedule.Next, firstRun)
+	firstRun := cmd.Next
+	if len(cmd.Times) > 0 {
+		firstRun = cmd.Times[0]
 	}
+	cmd.Missed = plan.count(schedule.Next, firstRun) // the times that the catch-up policy skips
 	// Each task stores its own copy of the body, and the log cannot divide a command. The times
 	// that do not fit stay due for the next command.
 	fitting := maxFiredBytes / max(len(schedule.Task.Body), 1)

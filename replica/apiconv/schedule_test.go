@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"farm/scheduler/record"
-	"farm/scheduler/since"
 )
 
 // A schedule that is late fires for the times that its catch-up policy selects.
@@ -58,7 +57,7 @@ func TestLargeScheduleCatchesUpInPortions(t *testing.T) {
 	const hour = int64(time.Hour)
 	x := &record.Schedule{Spec: "0 * * * *", CatchUp: record.CatchUpAll, Next: hour, Task: &record.Submit{Body: make([]byte, 1_000_000)}}
 	for _, want := range [][]int64{{hour, 2 * hour, 3 * hour, 4 * hour}, {5 * hour, 6 * hour}} {
-		c, err := FireSchedule(x, 6*hour, record.NewestLevel)
+		c, err := FireSchedule(x, 6*hour)
 		if err != nil || !slices.Equal(c.Times, want) {
 			t.Fatalf("got %+v, %v, want the times %v", c, err, want)
 		}
@@ -73,12 +72,9 @@ func TestMissedTimesAreCounted(t *testing.T) {
 	for policy, want := range map[record.CatchUp]uint64{record.CatchUpNone: 4, record.CatchUpOne: 3, record.CatchUpAll: 0} {
 		for _, spec := range []string{"0 * * * *", "@every 1h"} {
 			x := &record.Schedule{Spec: spec, CatchUp: policy, Next: 5 * hour, Task: &record.Submit{}}
-			c, err := FireSchedule(x, 8*hour+hour/2, since.CountedMisses)
+			c, err := FireSchedule(x, 8*hour+hour/2)
 			if err != nil || c.Missed != want || len(c.Times) != 4-int(want) {
 				t.Errorf("%s with policy %d: %+v, %v", spec, policy, c, err)
-			}
-			if c, _ := FireSchedule(x, 8*hour+hour/2, since.CountedMisses-1); c.Missed != 0 {
-				t.Error("nodes of the last release cannot read the number")
 			}
 		}
 	}

@@ -11,10 +11,8 @@ import (
 	"farm/internal/api"
 	"farm/internal/base/text"
 	"farm/internal/chunk/transfer"
-	"farm/internal/work/warning"
 	"farm/scheduler"
 	"farm/scheduler/record"
-	"farm/scheduler/since"
 )
 
 // A step runs one task in each namespace of a group. A loop is a step that repeats in rounds, so
@@ -97,7 +95,7 @@ func resumeLoop(s *scheduler.State, id, by string) (record.Command, error) {
 // already, and has reached the named round.
 func stopLoop(s *scheduler.State, req *api.ChangeStep) *record.ChangeStep {
 	cmd := &record.ChangeStep{ID: req.GetId(), Change: record.StopStep}
-	if req.GetCutRound() == 0 || s.Level < since.CutRounds {
+	if req.GetCutRound() == 0 {
 		return cmd
 	}
 	if info := s.StepInfo(cmd.ID, nil); info != nil && info.Stopping && info.RunningRound >= req.GetCutRound() {
@@ -157,11 +155,6 @@ func showStep(req *api.GetStep, by string) View {
 			desc.Problem = s.LoopWaitsFor(desc.Id, token)
 		}
 		addLoopHistory(desc, s, token, req.GetJournal())
-		// Files give way when the farm removes them for lack of space. A client that does not know
-		// this would succeed with fewer files.
-		if desc.Journal.GetGaveWay() && !req.GetJournal().GetKnowsGaveWay() {
-			return ErrorReply(api.Code_NOT_FOUND, "%s; a newer client can write the later files", warning.FilesGaveWay(id, desc.FilesGaveWayRound))
-		}
 		return &api.Reply{Result: &api.Reply_Step{Step: desc}}
 	}
 }

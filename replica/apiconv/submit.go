@@ -75,8 +75,8 @@ func AddMapSpan(s *scheduler.State, cmd *record.Submit, work *api.Work) {
 		cmd.Options = &record.TaskOptions{}
 	}
 	cmd.Options.Span = record.Span{First: work.First, Count: uint64(inputCount)}
-	// A stage that takes the results of earlier jobs needs a worker that knows pipelines. An older
-	// worker would run the task with its bare inputs.
+	// A stage that takes the results of earlier jobs needs a worker that knows pipelines. Nodes
+	// cannot refuse a handler worker of release 0.11, which would run the task with its bare inputs.
 	takesResults := job.Stage != nil && job.Stage.Earlier[0].Use != record.AfterAll // AfterAll comes last
 	if takesResults {
 		cmd.Options.Needs = kinds.WithLevel(cmd.Options.Needs, kinds.ProductsLevel)

@@ -140,7 +140,7 @@ func addOutput(desc *api.Task, outcome *api.Outcome) {
 func addRevival(desc *api.Task, revival record.Revival) {
 	desc.RanAt = revival.RanAt
 	desc.ResultGone, desc.FilesGone = revival.LacksResult, revival.LacksFiles
-	if desc.ResultGone { // lists and clients of release 0.11 show only the next two fields
+	if desc.ResultGone { // lists show only the next two fields
 		desc.ValueMissing = "it was too large for the receipt of the task"
 		desc.StdoutCut = true
 	}

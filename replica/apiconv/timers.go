@@ -5,7 +5,6 @@ import (
 
 	"farm/internal/api"
 	"farm/scheduler/record"
-	"farm/scheduler/since"
 )
 
 // A timer is a waiting task of a namespace, usually with a start time. When a namespace of a backup
@@ -24,10 +23,7 @@ func RestoredTimer(timer record.RestoredTimer) *api.RestoredTimer {
 }
 
 // RestoredTimers converts the timers of an import. An error describes a mistake in the request.
-func RestoredTimers(timers []*api.RestoredTimer, level uint64) (list []record.RestoredTimer, err error) {
-	if len(timers) > 0 && level < since.RestoredTimers {
-		return nil, fmt.Errorf("an import with timers needs feature level %d", since.RestoredTimers)
-	}
+func RestoredTimers(timers []*api.RestoredTimer) (list []record.RestoredTimer, err error) {
 	for _, timer := range timers {
 		if timer.GetTask().GetJob() != "" {
 			return nil, fmt.Errorf("timer %.200q belongs to a job", timer.Task.Id)

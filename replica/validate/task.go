@@ -104,10 +104,7 @@ func checkAttachments(a *record.Attachments) *Refusal {
 	}
 	return cmp.Or(
 		checkAttachedSize("the shared files have", a.Shared, bundle.MaxSize),
-		checkAttachedSize("the input files have", a.Input, bundle.MaxSize),
-		// Clients of release 0.11 send these copies without file attributes.
-		checkAttachedSize("the shared files have", a.PlainShared, bundle.MaxSmallSize),
-		checkAttachedSize("the input files have", a.PlainInput, bundle.MaxSmallSize))
+		checkAttachedSize("the input files have", a.Input, bundle.MaxSize))
 }
 
 // checkAttachedSize checks the size of a program or a bundle. subject begins the messages.

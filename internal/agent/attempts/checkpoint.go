@@ -38,7 +38,7 @@ func (t *Tracker) AskCheckpoint(a *Attempt, input uint32, data []byte, files *ap
 	// attempt and get it again.
 	t.lastCheckpointCall++
 	call.Request = &api.CheckpointRequest{Number: t.lastCheckpointCall, Task: a.Task, Attempt: a.Number, Input: input, Epoch: a.Assign.Epoch, Base: a.Base,
-		Basis: checkpointBasis(a.Assign), Data: data, Files: files, KnowsFiles: true}
+		Basis: checkpointBasis(a.Assign), Data: data, Files: files}
 	t.checkpointCalls = append(t.checkpointCalls, call)
 	t.out.Checkpoint(call.Request)
 	return call

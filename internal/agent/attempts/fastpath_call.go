@@ -51,8 +51,8 @@ func templatesOf(assign *api.Assign, work *api.Work) templates {
 	message := proto.CloneOf(assign)
 	assign.Step, message.Step = step, step
 	message.After, message.Left = nil, 0 // a message has no dependencies and no deadline
-	if attached := message.Attached; attached != nil {
-		attached.Input, attached.PlainInput = nil, nil
+	if message.Attached != nil {
+		message.Attached.Input = nil
 	}
 	loop, _, _ := strings.Cut(assign.Task, "/")
 	runID, position := strconv.FormatUint(step.OpensSprint, 36), strconv.Itoa(int(step.Position))

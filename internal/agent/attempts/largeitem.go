@@ -32,15 +32,6 @@ type LargeItem struct {
 // lies in the first chunk.
 const beginningBytes = chunk.MinFirstBytes
 
-// Cutting returns the way of cutting values into chunks that the farm accepts from an attempt that
-// has not ended.
-func (a *Attempt) Cutting() chunk.Cutting {
-	if a.Assign.GetMayCutLong() {
-		return chunk.Long
-	}
-	return chunk.Short
-}
-
 // IsLarge reports whether a worker with chunks keeps an item as a LargeItem. Only variables
 // qualify.
 func IsLarge(key string, size int) bool {

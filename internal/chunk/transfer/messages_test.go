@@ -14,7 +14,7 @@ func TestMessagesKeepTheirLimits(t *testing.T) {
 	}{
 		{size: 1, count: 0},
 		{size: 1, count: 130, want: []int{64, 64, 2}},
-		{size: 512 << 10, count: 9, want: []int{4, 4, 1}}, // release 0.11 takes no further staged file after 2 MiB
+		{size: 512 << 10, count: 9, want: []int{4, 4, 1}},
 		{size: 1300 << 10, count: 5, want: []int{4, 1}},
 		{size: 2 << 20, count: 7, want: []int{3, 3, 1}},
 	} {

@@ -40,8 +40,7 @@ const (
 )
 
 // Messages divides the chunks of an upload into messages. Each message costs the nodes some syncs,
-// however many chunks it has, so chunks above chunk.MaxBytes get larger messages. Release 0.11
-// refuses such messages, but never gets such chunks.
+// however many chunks it has, so chunks above chunk.MaxBytes get larger messages.
 func Messages(chunks []chunk.Chunk) (messages [][]chunk.Chunk) {
 	targetBytes := MessageBytes
 	if slices.ContainsFunc(chunks, func(c chunk.Chunk) bool { return c.Size() > chunk.MaxBytes }) {

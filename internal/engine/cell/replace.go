@@ -11,9 +11,8 @@ import (
 	"farm/internal/engine/internal/gosrc"
 )
 
-// replaceMark begins the last line of a replacing cell, which is a result of Replacing. The mark is
-// a comment, so an older release ignores it, and refuses a cell that would have to remove
-// something.
+// replaceMark begins the last line of a replacing cell, which is a result of Replacing. Stored tasks
+// contain the mark, so it never changes.
 const replaceMark = "\n//farm:replace"
 
 // maxStaleRounds limits the length of a chain of declarations in which each becomes invalid only

@@ -48,8 +48,8 @@
 //   - A label is such a name in a wrapper.
 //   - A doubt is a check at run time that refuses the cell if its result could differ from Go's.
 //
-// Workers of earlier releases have no tags, and must still read the variables that this version
-// stores.
+// Stored variables have no tags. They have each value in the form that yaegi would give it without
+// a tag.
 package live
 
 import (

@@ -157,7 +157,7 @@ func TestDamagedValuesAreRefusedOrLoad(t *testing.T) {
 			var d ns.Delta
 			var err error
 			switch round % 3 {
-			case 0: // as from a client of release 0.11
+			case 0: // the leader converts the value
 				d, err = sent.Set(items, "v")
 			case 1:
 				request, item := prepare(items, sent)

@@ -9,7 +9,7 @@ import (
 
 // TestFirstRelease opens a namespace that release 0.1 has stored. Its types
 // mention standard types whose values release 0.1 refused. As long as no variable has
-// such a value, all items keep the format that release 0.1 can read.
+// such a value, all items keep the format that release 0.1 has stored.
 func TestFirstRelease(t *testing.T) {
 	f, err := os.Open("testdata/first-release.export")
 	if err != nil {

@@ -220,11 +220,11 @@ func (y *yaegiEngine) closeForCodec(t types.Type, content reflect.Value, unboxed
 		return content
 	}
 	tag := y.host.tagFor(goName(t), content, hasTextMethod(t))
-	return reflect.ValueOf(tagged{tag: tag, value: untagged(content.Interface()), boxing: legacyBoxingOf(unboxed)})
+	return reflect.ValueOf(tagged{tag: tag, value: untagged(content.Interface()), boxing: storedBoxingOf(unboxed)})
 }
 
-// isUnboxed reports whether a worker of an earlier release, which has no tags, would hold this
-// content of an empty interface without a box. The codec stores that fact for such workers.
+// isUnboxed reports whether this content of an empty interface would have no box without its tag.
+// The codec then stores it without a box.
 func isUnboxed(content reflect.Value) bool {
 	t, ok := reflect.TypeAssert[tagged](content)
 	return ok && t.boxing.isUnboxed()

@@ -26,22 +26,22 @@ import (
 type tagged struct {
 	tag    *tag
 	value  any
-	boxing legacyBoxing
+	boxing storedBoxing
 }
 
-// legacyBoxing records whether a worker of an earlier release would hold the value in a box. The
-// codec stores that fact, so that such workers can read the value. It must not affect == on a
-// tagged value, so it is no bool: it is -0 without a box and +0 with a box, and the two are equal.
-type legacyBoxing float64
+// storedBoxing records whether the value would have a box without its tag. The codec stores the
+// value in that form. The fact must not affect == on a tagged value, so it is no bool: it is -0
+// without a box and +0 with a box, and the two are equal.
+type storedBoxing float64
 
-func legacyBoxingOf(unboxed bool) legacyBoxing {
+func storedBoxingOf(unboxed bool) storedBoxing {
 	if unboxed {
-		return legacyBoxing(math.Copysign(0, -1))
+		return storedBoxing(math.Copysign(0, -1))
 	}
 	return 0
 }
 
-func (f legacyBoxing) isUnboxed() bool { return math.Signbit(float64(f)) }
+func (f storedBoxing) isUnboxed() bool { return math.Signbit(float64(f)) }
 
 // tag describes a type. A host has one tag for each name.
 type tag struct {
@@ -186,10 +186,9 @@ func (h *interpreterHost) tagValue(v any, name string) any {
 	return tagged{tag: h.tagFor(name, reflect.Value{}, false), value: v}
 }
 
-// tagBox replaces the box of a value with methods by a tag. unboxed means that a worker of an
-// earlier release would hold the value without a box. If all tags are omitted, compiled code can
-// receive the result, so only a type that declares methods, or has one for fmt or json, gets its
-// tag.
+// tagBox replaces the box of a value with methods by a tag. unboxed means that the value is
+// stored without a box. If all tags are omitted, compiled code can receive the result, so only a
+// type that declares methods, or has one for fmt or json, gets its tag.
 func (h *interpreterHost) tagBox(v any, name string, hasText, declaresMethods, unboxed bool) any {
 	b, _ := openBox(v)
 	h.recordEntered(b.value, name)
@@ -198,7 +197,7 @@ func (h *interpreterHost) tagBox(v any, name string, hasText, declaresMethods, u
 	if omitsAll && !declaresMethods && !hasText {
 		return b.value
 	}
-	return tagged{tag: h.tagFor(name, b.outer, hasText), value: b.value, boxing: legacyBoxingOf(unboxed || !declaresMethods)}
+	return tagged{tag: h.tagFor(name, b.outer, hasText), value: b.value, boxing: storedBoxingOf(unboxed || !declaresMethods)}
 }
 
 // tagContent converts the content of an interface that the namespace declares, so that it can enter

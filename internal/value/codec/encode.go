@@ -94,9 +94,8 @@ func (c Codec) Encode(roots []Root) ([]Unit, error) {
 // WalkRoots walks the sorted roots, and calls the given function with their graph. If the walk or
 // the function refuses a root, it may begin again, so the function can be called several times.
 func WalkRoots(c Codec, roots []Root, encode func(*Graph) error) error {
-	// extendedTypes are the standard types that release 0.1 refuses. Roots use them only if they
-	// need them, so that nodes of release 0.1 can read the other roots. Start without these types,
-	// and add them for each refused root.
+	// Roots use extendedTypes only if they need them, so that the other roots keep their stored
+	// bytes. Start without these types, and add them for each refused root.
 	extended := make([]bool, len(roots))
 	for {
 		g := newGraph(c, roots, extended)

@@ -63,9 +63,9 @@ var fieldwiseTypes = map[reflect.Type]bool{
 }
 
 // extendedTypes are further types that are encoded field by field. Release 0.1 of farm refuses
-// them, and also describes them as refused inside the description of other types. Variables that
-// contain no values of these types keep that description, so that nodes of that release can read
-// them.
+// them, and also describes them as refused inside the description of other types. All releases have
+// stored that description for the variables that contain no values of these types. It must stay,
+// because an unchanged variable must encode to the bytes that are stored.
 var extendedTypes = func() map[reflect.Type]bool {
 	m := map[reflect.Type]bool{
 		reflect.TypeFor[bufio.Reader](): true, reflect.TypeFor[bufio.Writer](): true, reflect.TypeFor[bufio.Scanner](): true,

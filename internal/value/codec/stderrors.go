@@ -23,8 +23,7 @@ import (
 // field of the type reflect.Type or reflect.Value, so the file also has the encodings of those two.
 
 // ErrorTypes returns, by their ids, the error types of the standard library that StdTypes lacks,
-// and the types of their fields. They are encoded field by field, like extendedTypes. Releases that
-// lack this table report that they cannot find the types, unless their engine does.
+// and the types of their fields. They are encoded field by field, like extendedTypes.
 var ErrorTypes = sync.OnceValue(func() map[string]reflect.Type {
 	list := []error{
 		&json.UnmarshalTypeError{}, &json.InvalidUnmarshalError{}, &json.UnsupportedTypeError{}, &json.UnsupportedValueError{},

@@ -22,10 +22,10 @@ import (
 //   - A tagged value has a tag with the name of its type. farm's engine adds tags in empty
 //     interfaces, and the codec stores none.
 //
-// Workers of earlier releases have no tags. There, the syntax around a value decides whether it
-// gets a box in an empty interface. These workers must be able to read stored values, so a tag
-// marks the value as unboxed if they would hold it without a box, and it is then stored without
-// one.
+// Without a tag, the syntax around a value decides whether yaegi gives it a box in an empty
+// interface. The stored bytes record that choice, and later cells get the value in that form. So a
+// tag marks the value as unboxed if yaegi would hold it without a box, and it is then stored
+// without one.
 //
 // Unbox takes content apart for the encoder. Box and Named serve the decoder.
 
@@ -154,9 +154,9 @@ func (b *Boxer) parseType(text string) types.Type {
 }
 
 // omitsTypeName reports whether an unboxed value of type t is stored as a plain value of the
-// run-time type rt. Workers of earlier releases must be able to read the value, and they find a
-// named type only if it declares a method or implements a declared interface. Any other named type
-// loses its name, provided that a decoder can find rt.
+// run-time type rt. In the stored form, a named type keeps its name only if it declares a method or
+// implements a declared interface. Any other named type loses its name, provided that a decoder can
+// find rt.
 func (b *Boxer) omitsTypeName(t types.Type, rt reflect.Type) bool {
 	if p, ok := t.(*types.Pointer); ok {
 		t = p.Elem()

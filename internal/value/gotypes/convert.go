@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
-	"strconv"
 	"strings"
 
 	"farm/internal/value/codec"
@@ -27,31 +26,9 @@ import (
 // structs match by their Go names, or else as in JSON. The error is a *codec.MismatchError, a
 // *codec.LimitError, a *codec.MethodError or a *codec.CorruptError. The result can share the memory
 // of unit.
-func (m Mode) Convert(sample, unit []byte, opt valuejson.ReadOptions) ([]byte, error) {
-	return (&converter{mode: m}).convertLike(sample, 0, unit, opt)
-}
-
-// maxIgnored limits the ignored fields that a conversion names.
-const maxIgnored = 8
-
-// ConvertKnownFields is Convert that ignores the fields for which the type has no place. It returns
-// the names of at most maxIgnored such fields. Only clients of release 0.11 ask for it.
-func (m Mode) ConvertKnownFields(sample, unit []byte, opt valuejson.ReadOptions) (data []byte, ignored []string, err error) {
-	c := converter{mode: m, lenient: true}
-	data, err = c.convertLike(sample, 0, unit, opt)
-	return data, c.ignored, err
-}
-
-// FromUnit is Convert for clients that name no mode. index selects the root of sample.
-func FromUnit(opt valuejson.ReadOptions, sample []byte, index int, unit []byte) (data []byte, err error) {
-	return (&converter{mode: unstated}).convertLike(sample, index, unit, opt)
-}
-
-// convertLike converts the first root of unit to the type of the root of sample with the given
-// index.
-func (c *converter) convertLike(sample []byte, index int, unit []byte, opt valuejson.ReadOptions) (data []byte, err error) {
+func (m Mode) Convert(sample, unit []byte, opt valuejson.ReadOptions) (data []byte, err error) {
 	defer codec.RecoverError(&err)
-	to, err := valuejson.PlanOfSample(opt, sample, index)
+	to, err := valuejson.PlanOfSample(opt, sample, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -59,8 +36,7 @@ func (c *converter) convertLike(sample []byte, index int, unit []byte, opt value
 	if err := checkWrittenForm(opt, p, to); err != nil {
 		return nil, err
 	}
-	c.strict = opt.Strict
-	c.bitwise = opt.Strict && c.mode == Exact
+	c := converter{mode: m, strict: opt.Strict, bitwise: opt.Strict && m == Exact}
 	return c.convertRoot(p, to), nil
 }
 
@@ -169,8 +145,6 @@ type converter struct {
 
 	messages messageCache
 
-	lenient bool     // ignore the fields that have no place
-	ignored []string // their names
 	// mayHaveJSONType reports whether the type of one side may have been inferred from JSON, such
 	// as a map[string]any that stands for a struct.
 	mayHaveJSONType bool
@@ -289,17 +263,6 @@ func (c *converter) writeField(s pathStep, p part, to *codec.Plan, private bool)
 	c.private = before || private
 	c.writeChild(s, p, to)
 	c.private = before
-}
-
-// ignore records the name of a field that has no place in the result, unless the field is zero or
-// maxIgnored names are recorded.
-func (c *converter) ignore(field namedPart) {
-	if len(c.ignored) == maxIgnored || field.value.content().isZero() {
-		return
-	}
-	if name := strconv.Quote(valuejson.Shorten(field.name)); !slices.Contains(c.ignored, name) {
-		c.ignored = append(c.ignored, name)
-	}
 }
 
 // put appends bytes of any length.
@@ -549,10 +512,6 @@ func (c *converter) writeMapEntries(p part, to *codec.Plan) int {
 	if p.kind() == codec.Struct {
 		c.checkExcluded(p, to)
 		for _, field := range p.namedParts() {
-			if c.lenient && field.hidden && to.Elem.Kind != codec.Interface { // the map has the type of the exported fields
-				c.ignore(field)
-				continue
-			}
 			entries = append(entries, mapEntry{key: c.keyFromText(field.name, to.Key), step: pathStep{name: field.name}, value: field.value, private: field.hidden})
 		}
 	} else {
@@ -630,16 +589,12 @@ func (c *converter) writeStruct(p part, to *codec.Plan) {
 			continue
 		}
 		// The field has no place. An argument may lose a hidden field, which JSON lacks too, if
-		// another field has arrived. The mode unstated ignores unknown fields as JSON does.
+		// another field has arrived.
 		onlyForSender := c.mode == Argument && field.hidden && len(given) > 0
-		ignoredByJSON := c.mode == unstated && !c.strict && !field.hidden
-		if onlyForSender || ignoredByJSON {
+		if onlyForSender {
 			continue
 		}
-		switch {
-		case c.lenient:
-			c.ignore(field)
-		case (c.strict && !field.hidden) || !field.value.content().isZero():
+		if (c.strict && !field.hidden) || !field.value.content().isZero() {
 			c.fail("%s has no field %q", valuejson.DescribeType(to), valuejson.Shorten(field.name))
 		}
 	}

@@ -142,14 +142,14 @@ func TestGoToGo(t *testing.T) {
 			t.Fatal(err)
 		}
 		for name, set := range map[string]func() ([]byte, error){
-			"new": func() ([]byte, error) { data, _, err := InferUnit(unit); return data, err },
-			"own": func() ([]byte, error) { return FromUnit(valuejson.ReadOptions{}, unit, 0, unit) },
+			"new": func() ([]byte, error) { data, _, err := Loose.Infer(unit); return data, err },
+			"own": func() ([]byte, error) { return Loose.Convert(unit, unit, valuejson.ReadOptions{}) },
 			"other": func() ([]byte, error) {
 				sample, err := FromGo(&other{})
 				if err != nil {
 					return nil, err
 				}
-				return FromUnit(valuejson.ReadOptions{}, sample, 0, unit)
+				return Loose.Convert(sample, unit, valuejson.ReadOptions{})
 			},
 		} {
 			data, err := set()
@@ -169,8 +169,8 @@ func TestGoToGo(t *testing.T) {
 	}
 }
 
-// TestInferUnit checks the types of new variables.
-func TestInferUnit(t *testing.T) {
+// TestInfer checks the types of new variables.
+func TestInfer(t *testing.T) {
 	p := new(int)
 	for _, x := range []struct {
 		v    any
@@ -184,7 +184,7 @@ func TestInferUnit(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		data, typ, err := InferUnit(unit)
+		data, typ, err := Loose.Infer(unit)
 		if err != nil || typ != x.want {
 			t.Errorf("%v: %s %v, want %s", x.v, typ, err, x.want)
 			continue
@@ -192,27 +192,6 @@ func TestInferUnit(t *testing.T) {
 		if s, err := codec.TypeString(data, 0); err != nil || s != x.want {
 			t.Errorf("%v: encoded as %s %v", x.v, s, err)
 		}
-	}
-}
-
-// Running programs with an earlier library name no mode, and must survive the upgrade of their
-// farm.
-func TestClientWithoutMode(t *testing.T) {
-	unit, _ := FromGo(struct {
-		A, B  float64
-		dirty bool
-	}{A: math.Pi, B: 2, dirty: true})
-	if _, typ, err := Mode(0).Infer(unit); typ != "map[string]float64" || err != nil {
-		t.Errorf("a new variable is a %s, %v", typ, err)
-	}
-	var got struct{ A float32 }
-	sample, _ := FromGo(got)
-	data, err := Mode(0).Convert(sample, unit, valuejson.ReadOptions{})
-	if err == nil {
-		err = ToGo(data, 0, &got, valuejson.MarshalOptions{})
-	}
-	if got.A != math.Pi || err != nil {
-		t.Errorf("a variable with fewer fields is %v, %v", got, err)
 	}
 }
 
@@ -225,7 +204,7 @@ func TestWholeFloatsStayFloats(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, typ, err := InferUnit(unit); typ != want || err != nil {
+		if _, typ, err := Loose.Infer(unit); typ != want || err != nil {
 			t.Errorf("%#v: type %s, %v, want %s", v, typ, err, want)
 		}
 	}
@@ -246,7 +225,7 @@ func TestReferencesToStructsWithoutData(t *testing.T) {
 	}
 	want := config[struct{}]{One: &struct{}{}, Many: make([]struct{}, 3), Pair: &[2]struct{}{}, N: 7}
 	sample, _ := FromGo(want)
-	for _, mode := range []Mode{unstated, Exact} {
+	for _, mode := range []Mode{Loose, Exact} {
 		unit, err := mode.Encode(reflect.ValueOf(config[hooks]{One: &hooks{}, Many: make([]hooks, 3), Pair: &[2]hooks{}, N: 7}))
 		if err == nil {
 			unit, err = mode.Convert(sample, unit, valuejson.ReadOptions{})

@@ -39,10 +39,9 @@ const (
 	Exact Mode = 2
 	// Argument is for the arguments of messages. The receiver's type must have all exported fields.
 	Argument Mode = 3
-	// unstated is Loose for clients that name no mode. They rely on two rules of JSON: a struct
-	// ignores unknown fields, and a map lacks the unexported fields of a struct that also has
-	// exported ones.
-	unstated Mode = 0
+	// onlyExported is no mode of a client. As in JSON, it hides the unexported fields of a struct
+	// that also has exported ones.
+	onlyExported Mode = 0
 )
 
 // maxSentBytes limits a value on its way from Go to Go, in bytes. It is the limit of a variable;

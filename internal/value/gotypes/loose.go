@@ -21,9 +21,6 @@ import (
 
 var bytesPlan = codec.PlanOfReflect(reflect.TypeFor[[]byte]())
 
-// InferUnit is Infer for clients that name no mode.
-func InferUnit(unit []byte) (data []byte, typ string, err error) { return unstated.Infer(unit) }
-
 // Infer converts the first root of a unit to the type that valuejson.InferJSON would choose. But
 // whole floats stay floats, and bytes stay bytes. It returns the errors of Convert.
 func (m Mode) Infer(unit []byte) (data []byte, typ string, err error) {
@@ -36,9 +33,8 @@ func (m Mode) Infer(unit []byte) (data []byte, typ string, err error) {
 	}
 	if p.resolved().kind() == codec.Struct {
 		// If the exported fields alone would give a map of numbers, but the unexported fields do
-		// not fit that map, the variable gets the type any, for the reason that Widen gives. The
-		// mode unstated shows only the exported fields.
-		p.mode = unstated
+		// not fit that map, the variable gets the type any, for the reason that Widen gives.
+		p.mode = onlyExported
 		exported := p.resolved().variableType()
 		hasNumbers := exported == valuejson.MapPlans[valuejson.IntPlan] || exported == valuejson.MapPlans[valuejson.FloatPlan]
 		if hasNumbers && to != exported {

@@ -345,7 +345,7 @@ type namedPart struct {
 
 // namedParts returns the content of a part for which hasNames is true. It lacks the fields that
 // their tags omit. If the struct has fields that JSON shows, the result also lacks the hidden
-// fields, provided that all of them are zero or the mode is unstated.
+// fields, provided that all of them are zero or the mode is onlyExported.
 func (p part) namedParts() (list []namedPart) {
 	if p.kind() == codec.Map {
 		for key, value := range p.entries() {
@@ -369,7 +369,7 @@ func (p part) namedParts() (list []namedPart) {
 		if m.Quoted && !field.isNil() { // the tag has the option ",string"
 			field = jsonPart(plainjson.AppendText(nil, field.json()))
 		}
-		needsHidden = needsHidden || (m.hidden && p.mode != unstated && !field.isZero())
+		needsHidden = needsHidden || (m.hidden && p.mode != onlyExported && !field.isZero())
 		list = append(list, namedPart{name: m.Name, value: field, hidden: m.hidden})
 	}
 	return slices.DeleteFunc(list, func(field namedPart) bool { return field.hidden && !needsHidden })

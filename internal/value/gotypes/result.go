@@ -22,7 +22,7 @@ import (
 // CellResult has the forms in which the result of a cell reaches a client. Each can be empty.
 type CellResult struct {
 	JSON  []byte
-	Unit  []byte // is set if JSON lacks something; workers of release 0.11 send none
+	Unit  []byte // is set if JSON lacks something; results that release 0.11 has stored have none
 	Shown []byte // JSON for people, from valuejson.Display; it includes unexported fields
 }
 

@@ -15,7 +15,7 @@ import (
 // as a cache, and may lack fields. A variable needs one form for all values of its type. An
 // argument or a result does not, so it uses such a method only if its fields cannot travel.
 //
-// Programs and clients of release 0.7 read a value in which all such types use their methods, or in
+// The stored programs of release 0.7 read a value in which all such types use their methods, or in
 // which no type stores itself. So a value mixes the two forms only if the methods would lose a
 // field.
 

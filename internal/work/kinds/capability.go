@@ -82,10 +82,10 @@ func LevelCapability(level uint64) string { return levelPrefix + strconv.FormatU
 
 const levelPrefix = "level:"
 
-// Work that uses a feature has the need level:N, with N from this list. Every worker meets the
-// needs below level 12, but they cannot be dropped: stored tasks, schedules and deployments contain
-// them, nodes recognize work by some of them, and nodes compare them when a request is repeated. So
-// these numbers never change.
+// Work that uses a feature has the need level:N, with N from this list. Every worker meets
+// these needs, but they cannot be dropped: stored tasks, schedules and deployments contain them,
+// nodes recognize work by some of them, and nodes compare them when a request is repeated. So these
+// numbers never change.
 const (
 	FirstNeededLevel = 3  // no task needs a lower level
 	AttributesLevel  = 4  // a bundle whose files have their modes

@@ -22,8 +22,7 @@ const (
 	FoldTypes    = "fold-types"    // the fold would miss a part of the results
 )
 
-// The codes of findings that refuse only a new job. A node of the last release gives them as
-// warnings.
+// The codes of findings that refuse only a new job.
 const (
 	HiddenResult     = "hidden-result"     // the results contain a struct without exported fields
 	OmittedField     = "omitted-field"     // their JSON lacks an exported field

@@ -38,12 +38,6 @@ func (s *session) prepareReport(report *api.Complete) (*api.Complete, error) {
 	report.Shortage = text.Clip(report.Shortage, maxShortage)
 	report = s.checkMessages(report)
 	s.dispatcher.warnIfSlow(report)
-	// Undraftable means that the task has done something that a loop cannot keep uncommitted. A
-	// node of the last release could not read a command with that flag, so clear it at that feature
-	// level.
-	if report.Undraftable {
-		s.dispatcher.store.FSM.View(func(state *scheduler.State) { report.Undraftable = state.Level > record.FloorLevel })
-	}
 	// Only a transaction has an Access, which lists the namespaces that it has read and written.
 	if report.Access == nil {
 		return report, nil
@@ -104,12 +98,7 @@ func (s *session) checkConfinement(state *scheduler.State, task *record.Task, ac
 // planHandlerWrites turns the variables that a handler has set into writes of items. The tokens of
 // both the task and the worker must permit them.
 func (s *session) planHandlerWrites(report *api.Complete, ownerToken string) (*api.Complete, error) {
-	warn := func(notice string) {
-		if report.Outcome != nil {
-			report.Outcome.Notice = notice
-		}
-	}
-	planned, err := s.dispatcher.values.PlanAccess(report.Access, warn, ownerToken, s.token)
+	planned, err := s.dispatcher.values.PlanAccess(report.Access, ownerToken, s.token)
 	if refused, ok := errors.AsType[*transfer.RefusedError](err); ok {
 		return leases.FailedReport(report, failureKind(refused.Err.Code), errors.New(refused.Err.Message)), nil
 	}

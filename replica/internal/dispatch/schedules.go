@@ -80,9 +80,7 @@ const roomPause = time.Second
 func (d *Dispatcher) fireDue(now int64) {
 	lackedRoomRecently := d.store.Clock.LogTime() < d.lackedRoomAt.Load()+int64(roomPause)
 	var due []record.Schedule
-	var level uint64
 	d.store.FSM.View(func(state *scheduler.State) {
-		level = state.Level
 		for _, schedule := range state.Schedules() {
 			isDue := !schedule.Paused && schedule.Next <= now
 			// A schedule has a Problem if its last task could not be submitted.
@@ -93,7 +91,7 @@ func (d *Dispatcher) fireDue(now int64) {
 		}
 	})
 	for i := range due {
-		cmd, err := apiconv.FireSchedule(&due[i], now, level)
+		cmd, err := apiconv.FireSchedule(&due[i], now)
 		if err != nil { // a newer version of farm created the schedule
 			d.logUnreadable(&due[i], err)
 			continue

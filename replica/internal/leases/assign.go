@@ -12,7 +12,6 @@ import (
 	"farm/replica/apiconv"
 	"farm/scheduler"
 	"farm/scheduler/record"
-	"farm/scheduler/since"
 )
 
 // An assignment (api.Assign) has all that a worker needs to run one attempt. The session remembers
@@ -44,8 +43,7 @@ func (s *Session) assign(state *scheduler.State, task *record.Task) {
 	} else if task.Namespace != "" {
 		assignment.Receivers = receiversOf(state.DeploymentOf(task.Namespace))
 	}
-	s.permitFeatures(task, assignment)
-	assignment.MayCutLong = assignment.MayRenumber && state.Level >= since.LongChunks
+	assignment.MayCutLong = task.Namespace != "" || task.IsTransaction() // for workers of release 0.12
 	if deadline := task.Deadline(); deadline > 0 {
 		assignment.Left = max(deadline-state.Clock, 1) // 0 would mean no deadline
 	}
@@ -96,7 +94,6 @@ func (s *Session) addStep(state *scheduler.State, task *record.Task, assignment 
 	step.MayRepeat = workingCopy.Cell != nil // only a loop whose rounds may repeat sets Cell
 	step.FallsBack = workingCopy.FallsBack
 	step.HasDefaultInterval = workingCopy.IsDefault
-	step.SurvivesDrain = workingCopy.StoreInterval != 0
 	assignment.Step = step
 	if workingCopy.ReportsFastPath != 0 {
 		s.sendFastPathEnd(workingCopy, round)
@@ -120,7 +117,7 @@ func (s *Session) addOptions(state *scheduler.State, task *record.Task, assignme
 		assignment.By = task.Requester()
 		assignment.Grants = kinds.GrantsIn(task.Needs())
 		assignment.Cluster = state.Cluster()
-		s.permitDefaultFiles(state, task, assignment)
+		s.permitDefaultFiles(state, assignment)
 	}
 	assignment.Resources, assignment.Duration = apiconv.Required(task.Requirements())
 }
@@ -151,22 +148,6 @@ func (s *Session) addInputs(state *scheduler.State, task *record.Task, assignmen
 	if task.IsTransaction() {
 		assignment.Shared = s.sharedNamespaces(state, task)
 	}
-}
-
-// permitFeatures sets the flags without which a worker of release 0.11 does not use a feature. The
-// message Assign in farm.proto explains each flag. The field Kind of the assignment must already be
-// set.
-func (s *Session) permitFeatures(task *record.Task, assignment *api.Assign) {
-	isMethod := isProgram(task) && task.Namespace != ""
-	assignment.MayCheckpoint = true
-	assignment.MayBlameWorker = true
-	assignment.MayAttachArguments = true
-	assignment.KnowsSteps = true
-	assignment.MayTie, assignment.MayRemove = isMethod, isMethod
-	assignment.MayWait = s.hasHandlers
-	assignment.MayCheckpointFiles = isProgram(task)
-	assignment.MayKeepLargeFiles = assignment.Kind != ""
-	assignment.MayRenumber = task.Namespace != "" || task.IsTransaction()
 }
 
 // Limits of the results that a cell gets from its dependencies, in bytes. Results beyond a

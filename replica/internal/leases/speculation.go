@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"farm/scheduler/record"
-	"farm/scheduler/since"
 )
 
 // A straggler is a task that runs much longer than expected. The scheduler can start a second,
@@ -47,12 +46,8 @@ func (r *review) hostCommands() (commands []record.Command) {
 		if session == nil {
 			continue
 		}
-		var drainTimeout int64 // below that feature level, the state has no drain timeouts
-		if r.state.Level >= since.RequestedStores {
-			drainTimeout = session.drainTimeout
-		}
-		if session.host != worker.Host || drainTimeout != worker.DrainTimeout {
-			commands = append(commands, &record.WorkerHost{Worker: worker.ID, Incarnation: worker.Incarnation, Host: session.host, DrainTimeout: drainTimeout})
+		if session.host != worker.Host || session.drainTimeout != worker.DrainTimeout {
+			commands = append(commands, &record.WorkerHost{Worker: worker.ID, Incarnation: worker.Incarnation, Host: session.host, DrainTimeout: session.drainTimeout})
 		}
 	}
 	return commands

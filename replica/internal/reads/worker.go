@@ -107,12 +107,6 @@ func (t *Table) send(state *scheduler.State, ns *record.Namespace, r *read, work
 		Grants:     deployed.grants,
 		By:         deployed.By,
 		Cluster:    state.Cluster(),
-
-		// Workers of release 0.11 and stored programs ask for an upgrade without these flags.
-		MayBlameWorker: true,
-		MayRemove:      true,
-		MayTie:         true,
-		MayRenumber:    true,
 	}
 	worker.push(&api.Instruction{Do: &api.Instruction_Assign{Assign: assignment}})
 }

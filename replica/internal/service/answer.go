@@ -1,12 +1,7 @@
 package service
 
 import (
-	"fmt"
-
-	"google.golang.org/protobuf/proto"
-
 	"farm/internal/api"
-	"farm/internal/chunk/transfer"
 	"farm/replica/apiconv"
 	"farm/replica/internal/route"
 	"farm/scheduler"
@@ -24,13 +19,6 @@ func (s *Service) answer(call *route.Call, reply *api.Reply) {
 
 // send sends a reply that the token may see completely, with its log times as calendar times.
 func (s *Service) send(call *route.Call, reply *api.Reply) {
-	if task := reply.GetTask(); task.GetLargeResult() != nil && !call.LargeResults { // the client cannot read chunks
-		s.startLongRead(call, func() { // inlineResult clears LargeResult, so send does not come here again
-			s.inlineResult(task)
-			s.send(call, reply)
-		})
-		return
-	}
 	apiconv.ShiftTimes(reply, s.store.Clock.Shift())
 	call.Reply(reply)
 }
@@ -58,34 +46,4 @@ func (s *Service) answerView(call *route.Call, view apiconv.View) {
 	}
 	reply.Seq = call.Seq
 	s.answer(call, reply)
-}
-
-// inlineResult replaces the reference to a task's large result by the result itself, for
-// clients that cannot read chunks. It omits a result that is too large for an answer.
-func (s *Service) inlineResult(task *api.Task) {
-	outcome, err := s.loadOutcome(task.LargeResult)
-	task.LargeResult = nil
-	if err != nil {
-		task.ValueMissing = err.Error()
-		return
-	}
-	task.Value, task.Results, task.Missing = outcome.Value, outcome.Results, outcome.Missing
-	task.Exact = api.ExactResults(outcome, task.Job)
-}
-
-// loadOutcome reads a large result from its chunks, provided that it fits into an answer.
-func (s *Service) loadOutcome(largeResult *api.Manifest) (*api.Outcome, error) {
-	manifest, err := transfer.DecodeManifest(largeResult)
-	if err != nil {
-		return nil, err
-	}
-	if manifest.Size > maxAnswerBytes-api.MaxMessage/8 { // the rest of the answer is for output and errors
-		return nil, fmt.Errorf("it has %d bytes, too many for this version of the client: update it", manifest.Size)
-	}
-	encoded, err := s.values.LoadItem(record.Item{Manifest: manifest})
-	if err != nil {
-		return nil, err
-	}
-	outcome := &api.Outcome{}
-	return outcome, proto.Unmarshal(encoded, outcome)
 }

@@ -42,7 +42,6 @@ type change struct {
 	try       int           // number of earlier tries, which another change has overtaken
 	restart   func()        // starts the next try
 	naming    record.Naming // the name under which the set gets its receipt
-	notice    string        // about the fields that the last try has ignored
 }
 
 func (s *Service) setVariable(call *route.Call, req *api.SetKey) {
@@ -120,8 +119,7 @@ func (c *change) refuseConflictingTask(existing string) {
 // task gets its receipt. Even a set without a chosen ID needs a naming: its delta can be empty, and
 // then does not show the variable.
 func (c *change) findReceipt(ledgers scheduler.Ledgers) int64 {
-	areKept, _ := ledgers.AreKept()
-	if !areKept || c.isRemoval {
+	if c.isRemoval {
 		return 0
 	}
 	if c.req.Request == "" && !ledgers.Has(c.req.Namespace) { // the set neither leaves nor meets a receipt
@@ -247,7 +245,6 @@ func (c *change) answerIfAtRendezvous(id string) bool {
 	if view == nil {
 		return false
 	}
-	view.Notice = c.notice
 	c.service.answerTask(c.call, view)
 	return true
 }
@@ -279,7 +276,7 @@ func (c *change) finish(task *record.Task) {
 	// An outdated task was planned for an older version of the namespace.
 	case !task.Outdated() && !wasAbandoned:
 		view := apiconv.Task(task)
-		view.Id, view.Notice = c.req.Id, c.notice
+		view.Id = c.req.Id
 		c.service.answerTask(c.call, view)
 	case c.try+1 == maxChangeTries:
 		c.call.Fail(api.Code_CONFLICT, "namespace %s changed %d times before the change could be applied: try again", task.Namespace, maxChangeTries)

@@ -4,7 +4,6 @@ import (
 	"errors"
 
 	"farm/internal/api"
-	"farm/internal/work/warning"
 	"farm/replica/apiconv"
 	"farm/replica/internal/route"
 	"farm/replica/internal/values"
@@ -19,14 +18,14 @@ func (s *Service) commitSets(call *route.Call, req *api.Commit) {
 		s.reserve(call, req)
 		return
 	}
-	cmd, notice, err := s.planCommit(call.By, req)
+	cmd, err := s.planCommit(call.By, req)
 	// The plan can fail because the client has sent this commit before, and it has taken effect.
 	// Only a state that is current shows that for sure, so wait for one, and plan again.
 	if err != nil {
 		if !s.router.AwaitCurrent(call) {
 			return
 		}
-		cmd, notice, err = s.planCommit(call.By, req)
+		cmd, err = s.planCommit(call.By, req)
 	}
 	isRepeated := false
 	s.store.FSM.View(func(state *scheduler.State) {
@@ -47,22 +46,20 @@ func (s *Service) commitSets(call *route.Call, req *api.Commit) {
 				call.Fail(api.Code_CONFLICT, "the reservation ended before the commit arrived")
 				return
 			}
-			view := apiconv.Task(task)
-			view.Notice = warning.Join(notice, view.Notice)
-			s.answerTask(call, view)
+			s.answerTask(call, apiconv.Task(task))
 		})
 	}
 }
 
-// planCommit returns the task for a commit, and a notice if the commit ignores fields of a value.
-func (s *Service) planCommit(by string, req *api.Commit) (task *record.Submit, notice string, err error) {
-	planned, err := s.values.PlanAccess(req.GetAccess(), func(text string) { notice = text }, by)
+// planCommit returns the task for a commit.
+func (s *Service) planCommit(by string, req *api.Commit) (*record.Submit, error) {
+	planned, err := s.values.PlanAccess(req.GetAccess(), by)
 	if err != nil {
-		return nil, "", err
+		return nil, err
 	}
 	access, err := apiconv.Access(planned)
 	if err != nil {
-		return nil, "", err
+		return nil, err
 	}
-	return access.CommitTask(req.GetId()), notice, nil
+	return access.CommitTask(req.GetId()), nil
 }

@@ -29,11 +29,7 @@ func (s *Service) submitNamespaceTask(call *route.Call, req namespaceRequest, ki
 // does not exist. Clients send the chunks of large items before the request.
 func (s *Service) importItems(call *route.Call, req *api.ImportNamespace) {
 	var loop string // ID of a loop that uses the namespace
-	var level uint64
-	var keepsReceipts bool
 	s.store.FSM.View(func(state *scheduler.State) {
-		level = state.Level
-		keepsReceipts, _ = state.Ledgers().AreKept()
 		// An import must not replace the content of a running loop. A repeated call is not refused:
 		// it has its task already, and must get the result of that task.
 		if versionOf(state, req.GetNamespace()) > 0 && state.Task(req.GetId()) == nil {
@@ -44,12 +40,12 @@ func (s *Service) importItems(call *route.Call, req *api.ImportNamespace) {
 		call.Refuse(record.RefuseReplacement(loop, req.GetNamespace()))
 		return
 	}
-	timers, err := apiconv.RestoredTimers(req.GetTimers(), level)
+	timers, err := apiconv.RestoredTimers(req.GetTimers())
 	if err != nil {
 		call.Fail(api.Code_INVALID, "%v", err)
 		return
 	}
-	delta, refusal := importDelta(req, keepsReceipts)
+	delta, refusal := importDelta(req)
 	if refusal != nil {
 		call.FailWith(refusal)
 		return
@@ -67,9 +63,8 @@ func (s *Service) importItems(call *route.Call, req *api.ImportNamespace) {
 	})
 }
 
-// importDelta returns the change that creates the items of an import, and its receipts if the farm
-// keeps receipts.
-func importDelta(req *api.ImportNamespace, keepsReceipts bool) (*record.Delta, *api.Error) {
+// importDelta returns the change that creates the items of an import and its receipts.
+func importDelta(req *api.ImportNamespace) (*record.Delta, *api.Error) {
 	delta := &record.Delta{At: onlyAtVersion(0)} // a namespace that does not exist has version 0
 	for _, given := range req.GetItems() {
 		manifest, err := transfer.DecodeManifest(given.GetParts())
@@ -88,7 +83,7 @@ func importDelta(req *api.ImportNamespace, keepsReceipts bool) (*record.Delta, *
 	if err != nil || (receipts != nil && receipts.Size > record.MaxReceiptsBytes) {
 		return nil, errs.API(api.Code_INVALID, "the receipts of the import are damaged, or have more than %d bytes", record.MaxReceiptsBytes)
 	}
-	if receipts != nil && keepsReceipts {
+	if receipts != nil {
 		delta.Put = append(delta.Put, record.Item{Key: record.ReceiptsItem, Manifest: receipts})
 	}
 	delta.Sort()

@@ -32,8 +32,8 @@ const MaxSetBytes = 64 << 20
 
 const (
 	// maxPlannedBytes limits the large values that the leader encodes at the same time, because it
-	// holds several copies of each. Most clients encode large values themselves (preparedset.go),
-	// but not those of release 0.11, and not values that do not fit their form.
+	// holds several copies of each. Clients encode large values themselves (preparedset.go), unless
+	// a value does not fit its form.
 	maxPlannedBytes = 64 << 20
 	// plannedMemoryDivisor lowers that limit to a fraction of the memory of a small node.
 	plannedMemoryDivisor = 64
@@ -175,7 +175,7 @@ func (c *change) planText(base *planBase, text []byte) (*record.Submit, error) {
 
 // givenValue returns the value of the request in the form that package namespace takes.
 func (c *change) givenValue(base *planBase, text []byte) namespace.Given {
-	given := values.GivenBy(c.req, text, func(notice string) { c.notice = notice })
+	given := values.GivenBy(c.req, text)
 	given.HasVariable, given.Variables = c.hasVariable, c.variableHeads
 	if base.takesEngine { // Delta.At ensures that the namespace is still empty when the set applies
 		given.Engine = c.req.DefaultEngine
@@ -186,7 +186,6 @@ func (c *change) givenValue(base *planBase, text []byte) namespace.Given {
 // planGiven is planText for any value. If the client has uploaded the encoded item, prepared is its
 // manifest, and the given value has only its beginning. Otherwise prepared is nil.
 func (c *change) planGiven(base *planBase, given namespace.Given, prepared *chunk.Manifest) (*record.Submit, error) {
-	c.notice = ""
 	edit, err := given.Set(base.items, c.req.Key)
 	switch {
 	case errors.Is(err, namespace.ErrReadsItself): // a method of the variable's type decodes the JSON

@@ -74,10 +74,7 @@ func (s *Service) completeSubmit(cmd *record.Submit, req *api.Submit, by string)
 	if req.Detached {
 		s.store.FSM.View(func(state *scheduler.State) { state.SetDetached(cmd) })
 	}
-	if req.NoReceipt && req.Namespace != "" {
-		// A task can do without its receipt only in a farm that keeps receipts at all.
-		s.store.FSM.View(func(state *scheduler.State) { cmd.Naming.NoReceipt, _ = state.Ledgers().AreKept() })
-	}
+	cmd.Naming.NoReceipt = req.NoReceipt && req.Namespace != ""
 	cmd.Follows, cmd.Step = req.Follows, req.Step
 	// Unreported means that the client may wait for the outcome without telling the farm.
 	cmd.Unreported = !req.ReportsWaits

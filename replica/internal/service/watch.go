@@ -52,18 +52,14 @@ func (s *Service) Watch(req *api.WatchRequest, server api.Farm_WatchServer) erro
 	}
 	s.router.Handle([]*route.Call{wait})
 
-	var lastState *api.Event // the last event with a state that was sent
 	for {
 		select {
 		case event := <-watcher.Events:
-			if event.GetState() != "" {
-				lastState = event
-			}
 			if err := server.Send(event); err != nil {
 				return err
 			}
 		case <-deposed:
-			return endWatchOfOldLeader(lastState, server)
+			return status.Error(codes.Unavailable, "the leader has changed") // the client watches again
 		case task := <-finished:
 			return s.sendLastEvents(watcher, task, server)
 		case refusal := <-failed:
@@ -77,18 +73,6 @@ func (s *Service) Watch(req *api.WatchRequest, server api.Farm_WatchServer) erro
 			return errs.ErrStopping
 		}
 	}
-}
-
-// endWatchOfOldLeader returns the error that makes a client watch again. It first repeats the
-// state, which clients ignore, because clients of earlier releases give up if a stream breaks long
-// after its last event.
-func endWatchOfOldLeader(state *api.Event, server api.Farm_WatchServer) error {
-	if state != nil {
-		if err := server.Send(state); err != nil {
-			return err
-		}
-	}
-	return status.Error(codes.Unavailable, "the leader has changed")
 }
 
 // sendLastEvents sends the remaining events and then the finished task.

@@ -36,8 +36,8 @@ const MaxCommitSets = 4_096
 
 // PlanAccess turns the sets of a transaction into writes. All given tokens must apply to its
 // namespaces. The error is ErrChanged if a read is outdated, and a *transfer.RefusedError if it is
-// final. warn gets the notices about ignored fields.
-func (v *Values) PlanAccess(access *api.Access, warn func(string), tokens ...string) (*api.Access, error) {
+// final.
+func (v *Values) PlanAccess(access *api.Access, tokens ...string) (*api.Access, error) {
 	if len(access.GetSets()) > MaxCommitSets || len(access.GetReads()) > record.MaxImports {
 		return nil, errs.Final(api.Code_LIMIT, "a transaction can read %d namespaces and set %d variables", record.MaxImports, MaxCommitSets)
 	}
@@ -69,7 +69,7 @@ func (v *Values) PlanAccess(access *api.Access, warn func(string), tokens ...str
 		planned.Writes = append(planned.Writes, write)
 		if err == nil {
 			assignments := slices.DeleteFunc(sets[name], (*api.SetKey).GetDrop)
-			err = v.planWrite(write, assignments, &totalBytes, warn)
+			err = v.planWrite(write, assignments, &totalBytes)
 		}
 	}
 	if headroom.IsRefusal(err) {
@@ -145,7 +145,7 @@ func tokenAdvice(t *record.Token, name string) string {
 }
 
 // planWrite fills a write with the items that the sets change, and adds their size to totalBytes.
-func (v *Values) planWrite(write *api.NamespaceDelta, sets []*api.SetKey, totalBytes *int, warn func(string)) error {
+func (v *Values) planWrite(write *api.NamespaceDelta, sets []*api.SetKey, totalBytes *int) error {
 	var stored ItemList
 	var isDeployed bool
 	v.store.FSM.View(func(s *scheduler.State) {
@@ -161,7 +161,7 @@ func (v *Values) planWrite(write *api.NamespaceDelta, sets []*api.SetKey, totalB
 	defer release()
 	after := before.Clone()
 	for _, set := range sets {
-		given := GivenBy(set, set.Json, warn)
+		given := GivenBy(set, set.Json)
 		if len(after) == 0 && !isDeployed { // only an empty, undeployed namespace takes the default engine
 			given.Engine = set.DefaultEngine
 		}
@@ -224,13 +224,9 @@ func (v *Values) loadForSets(stored ItemList, sets []*api.SetKey) (items namespa
 }
 
 // GivenBy returns the value of a request. content has the bytes that the request contains or refers
-// to. warn gets the notice about ignored fields.
-func GivenBy(set *api.SetKey, content []byte, warn func(string)) namespace.Given {
-	given := namespace.Given{Value: content, Unit: set.Unit, Strict: set.Strict, Mode: gotypes.Mode(set.Mode), Example: set.Example}
-	if set.Lenient { // from a client of release 0.11
-		given.Warn = warn
-	}
-	return given
+// to.
+func GivenBy(set *api.SetKey, content []byte) namespace.Given {
+	return namespace.Given{Value: content, Unit: set.Unit, Strict: set.Strict, Mode: gotypes.Mode(set.Mode), Example: set.Example}
 }
 
 // NamespaceError converts an error of package namespace for a reply.

@@ -55,8 +55,7 @@ func (v *Values) NeedsAgain(attached *api.Attachments) bool {
 			return true
 		}
 	}
-	// PlainShared and PlainInput are copies without file attributes, from clients of release 0.11.
-	return v.lacksFiles(attached.Shared) || v.lacksFiles(attached.Input) || v.lacksFiles(attached.PlainShared) || v.lacksFiles(attached.PlainInput)
+	return v.lacksFiles(attached.Shared) || v.lacksFiles(attached.Input)
 }
 
 // lacksFiles reports whether the file of one of a value's chunks is not on this node's disk. m can

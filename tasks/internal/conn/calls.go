@@ -215,7 +215,7 @@ func (cl *Call) abandonError(ctx context.Context) error {
 func (c *Conn) addCall(call *Call) {
 	c.seq++
 	call.msg.Seq = c.seq
-	call.msg.LargeResults = true // this client can download a result in chunks
+	call.msg.LargeResults = true // for nodes of release 0.12
 	c.pending[c.seq] = call
 	if c.timeoutsAsleep { // checkTimeouts sleeps while no call of the user is pending
 		c.timeoutsAsleep = false

@@ -125,10 +125,9 @@ type Conn struct {
 	cluster         string           // ID of the cluster, from the first node that answered; the client accepts no other cluster
 
 	// These fields hold calls back from a farm that is too old. See floor.go.
-	level      uint64 // the highest feature level that a node has stated
-	hasFloor   bool   // a node has stated a level of at least api.FloorLevel
-	asksLeader bool   // followLeaderLevel has started
-	levelErr   error  // why the level cannot be reached or learned, or nil; it ends the calls that would be held back
+	hasFloor   bool  // a node has stated a level of at least api.FloorLevel
+	asksLeader bool  // followLeaderLevel has started
+	levelErr   error // why the level cannot be reached or learned, or nil; it ends the calls that would be held back
 
 	successor credential.Successor // notices that another farm has taken over givenAddrs
 	slowDials int                  // number of times that connectLimit doubles

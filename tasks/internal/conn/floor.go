@@ -2,7 +2,6 @@ package conn
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -46,7 +45,6 @@ func (c *Conn) holdsBack(call *Call) bool { return !c.hasFloor && call.msg.GetSt
 // recordLevel records the level that any node has stated, or 0 if a node has refused the question.
 // It then releases the held calls, or begins to ask the leader. The caller must hold mu.
 func (c *Conn) recordLevel(level uint64) {
-	c.level = max(c.level, level)
 	switch {
 	case c.hasFloor || c.closed: // the level no longer matters
 		return
@@ -56,15 +54,6 @@ func (c *Conn) recordLevel(level uint64) {
 		c.asksLeader = true
 		c.goroutines.Go(c.followLeaderLevel)
 	}
-}
-
-// Level returns the highest feature level that a node has stated. The farm may have risen since.
-// Level waits like Current.
-func (c *Conn) Level(ctx context.Context) (uint64, error) {
-	_, err := c.Current(ctx)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.level, err
 }
 
 // releaseCalls sends the calls that were held back, in their order. The caller must hold mu.

@@ -64,7 +64,7 @@ func (r *run) storeOnce(before *scope, name, typ string, encoded []byte) error {
 	setID := once.ID + "=" + name // the ID under which the farm records the SetJSON
 	declareID := fmt.Sprintf("declare-%s-%.4x", hash, sha256.Sum256([]byte(typ)))
 	moveID := "assign-" + hash
-	legacyID := "set-" + hash // only a kernel of release 0.11 begins to use this ID
+	legacyID := "set-" + hash // namespaces can have receipts with this ID from release 0.11
 	// A repetition must take the same branch below as the first run, so find out which IDs have
 	// run.
 	hasRun := map[string]bool{}

@@ -6,11 +6,12 @@ import (
 	"go/types"
 )
 
-// This file keeps stored variables readable for workers of earlier releases, which put no tags on
-// values. On such a worker, the syntax around an operand decides whether yaegi boxes its value in
-// an empty interface. The form matters there: maps and package json miss a value with a box, and
-// assertions miss the methods of a value without one. So a variable stores each value in the form
-// that such a worker would have given it, and this file finds the operands that get no box.
+// This file decides the form in which a variable stores a value in an empty interface. Without a
+// tag, the syntax around an operand decides whether yaegi boxes its value there. The form matters
+// to the cells that load the variable: maps and package json miss a value with a box, and
+// assertions miss the methods of a value without one. A new value must also get the form of an
+// equal one that is stored already. So the rules below never change. They find the operands that
+// get no box.
 
 // markUnboxed records in l.unboxed which children of a node get no box. It must see the children
 // before they are rewritten.
@@ -47,8 +48,8 @@ func (l *lowerer) markUnboxed(n ast.Node) {
 }
 
 // literalAmongNils returns the literal of an assignment such as v, err = T{}, nil, or nil for other
-// assignments. Workers of earlier releases assign each nil in its own statement, and then build the
-// literal in its variable.
+// assignments. Such a literal counts as built in its variable, as if each nil had a statement of
+// its own.
 func (l *lowerer) literalAmongNils(n *ast.AssignStmt) (lit ast.Expr) {
 	if len(n.Rhs) == 1 {
 		return nil

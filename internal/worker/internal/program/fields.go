@@ -42,9 +42,8 @@ type largeItems = map[string]*attempts.LargeItem
 type fields struct {
 	items        itemMap // all items of the namespace, at the start of the call
 	large        largeItems
-	smallBytes   int64         // CachedNamespace.SmallBytes at that time
-	cutting      chunk.Cutting // how changed variables are cut into chunks
-	lacking      []string      // fields whose items the process does not have yet
+	smallBytes   int64    // CachedNamespace.SmallBytes at that time
+	lacking      []string // fields whose items the process does not have yet
 	changed      itemMap
 	patched      largeItems // the large ones among the changed items
 	changedBytes int64
@@ -269,7 +268,7 @@ func (c *exchange) patchField(key string, edits changes.Patch) (item []byte, siz
 	if err := cmp.Or(c.budgetEntry.Receive(newChunks+newBytes, newBytes), headroom.Check(newChunks)); err != nil {
 		return nil, 0, err
 	}
-	large := call.large[key].Patch(edits, call.cutting)
+	large := call.large[key].Patch(edits, chunk.Long)
 	if large == nil {
 		return nil, 0, frame.ErrInvalid
 	}
@@ -357,7 +356,7 @@ func (f *fields) mayChange(r *receiver, unit []string) bool {
 
 // changes returns the changed fields and their declarations.
 func (f *fields) changes(r *receiver) attempts.ItemDelta {
-	delta := attempts.ItemDelta{Put: itemMap{}, Delete: r.binding.Delete, Cutting: f.cutting, Bases: f.large}
+	delta := attempts.ItemDelta{Put: itemMap{}, Delete: r.binding.Delete, Cutting: chunk.Long, Bases: f.large}
 	maps.Copy(delta.Put, r.binding.Put)
 	maps.Copy(delta.Put, f.changed)
 	for key, large := range f.patched {

@@ -99,7 +99,6 @@ func (x *execution) newReceiver() *receiver {
 func (x *execution) beginMethod(ns *attempts.CachedNamespace) {
 	x.method = &methodCall{declarations: ns.DeclarationsHash, storedBytes: ns.ItemBytes}
 	x.method.items, x.method.smallBytes = maps.Clone(ns.Items), ns.SmallBytes
-	x.method.cutting = x.attempt.Cutting()
 	x.method.large = maps.Clone(ns.Large)
 	x.key.namespace, x.key.receiver = ns.Name, kinds.ReceiverOf(x.request.Call)
 	x.key.deployment = x.attempt.Assign.Deployment

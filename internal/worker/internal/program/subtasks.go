@@ -221,8 +221,7 @@ func (x *execution) acceptSubtask(task *subtask.Task, envelope protocol.Envelope
 }
 
 // addProgram makes a subtask a call of the attempt's program, with the same shared files and
-// grants. Each feature that the subtask uses adds a level to its needs, which keeps it away from
-// workers of earlier releases.
+// grants. Each feature that the subtask uses adds a level to its needs (see kinds.WithLevel).
 func (x *execution) addProgram(request *api.Submit) {
 	request.Kind = string(kinds.Program)
 	request.Needs = slices.Sorted(slices.Values(slices.Concat(request.Needs, x.attempt.Assign.Grants)))

@@ -45,9 +45,6 @@ func (p *Plan) loadEarlierJobs(ctx context.Context) (err error) {
 		return fmt.Errorf("%w: a function or handler gets the results of job %s in place of an input, so it can have no inputs of its own; "+
 			"take them from an earlier job too", conn.ErrInvalid, spec.FromAll[0])
 	}
-	if err := p.farm.CheckPipelines(ctx); err != nil {
-		return err
-	}
 	earlier := &p.earlier
 	if earlier.from, err = p.readJobs(ctx, spec.From); err != nil {
 		return err
