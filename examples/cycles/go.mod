@@ -2,4 +2,4 @@ module example.com/cycles
 
 go 1.27.0
 
-require gonum.org/v1/gonum v0.17.0
+require gonum.org/v1/gonum v0.18.0

@@ -8,9 +8,3 @@
 // nothing runs until a program asks for a member. With the build tag nogonum the table is empty,
 // and the binary contains nothing of gonum.
 package gonum
-
-import "farm/internal/engine/vm/stdlib"
-
-// Packages returns the packages that cells can import. There are none if the binary is built
-// without gonum.
-func Packages() stdlib.Table { return table }

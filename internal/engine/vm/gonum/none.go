@@ -4,5 +4,5 @@ package gonum
 
 import "farm/internal/engine/vm/stdlib"
 
-// table is empty, because the binary is built without gonum.
-var table map[string]stdlib.Package
+// Packages returns no packages, because the binary is built without gonum.
+func Packages() stdlib.Table { return nil }

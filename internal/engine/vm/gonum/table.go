@@ -515,10 +515,6 @@ func gonum_org_v1_gonum_cmplxs_cscalarFunc(name string) any {
 		return gonum_org_v1_gonum_cmplxs_cscalar_.EqualWithinRel
 	case "ParseWithNA":
 		return gonum_org_v1_gonum_cmplxs_cscalar_.ParseWithNA
-	case "Round":
-		return gonum_org_v1_gonum_cmplxs_cscalar_.Round
-	case "RoundEven":
-		return gonum_org_v1_gonum_cmplxs_cscalar_.RoundEven
 	case "Same":
 		return gonum_org_v1_gonum_cmplxs_cscalar_.Same
 	}
@@ -809,10 +805,6 @@ func gonum_org_v1_gonum_floats_scalarFunc(name string) any {
 		return gonum_org_v1_gonum_floats_scalar_.NaNWith
 	case "ParseWithNA":
 		return gonum_org_v1_gonum_floats_scalar_.ParseWithNA
-	case "Round":
-		return gonum_org_v1_gonum_floats_scalar_.Round
-	case "RoundEven":
-		return gonum_org_v1_gonum_floats_scalar_.RoundEven
 	case "Same":
 		return gonum_org_v1_gonum_floats_scalar_.Same
 	}
@@ -1035,6 +1027,12 @@ func gonum_org_v1_gonum_graph_communityFunc(name string) any {
 	switch name {
 	case "KCliqueCommunities":
 		return gonum_org_v1_gonum_graph_community_.KCliqueCommunities
+	case "Leiden":
+		return gonum_org_v1_gonum_graph_community_.Leiden
+	case "LeidenMultiplex":
+		return gonum_org_v1_gonum_graph_community_.LeidenMultiplex
+	case "LeidenScore":
+		return gonum_org_v1_gonum_graph_community_.LeidenScore
 	case "ModularMultiplexScore":
 		return gonum_org_v1_gonum_graph_community_.ModularMultiplexScore
 	case "ModularScore":
@@ -1443,6 +1441,8 @@ func gonum_org_v1_gonum_graph_topoType(name string) reflect.Type {
 		return reflect.TypeFor[gonum_org_v1_gonum_graph_topo_.Clique]()
 	case "CliqueGraphEdge":
 		return reflect.TypeFor[gonum_org_v1_gonum_graph_topo_.CliqueGraphEdge]()
+	case "DirectedGraphRemover":
+		return reflect.TypeFor[gonum_org_v1_gonum_graph_topo_.DirectedGraphRemover]()
 	case "Unorderable":
 		return reflect.TypeFor[gonum_org_v1_gonum_graph_topo_.Unorderable]()
 	}
@@ -1475,6 +1475,8 @@ func gonum_org_v1_gonum_graph_topoFunc(name string) any {
 		return gonum_org_v1_gonum_graph_topo_.SortStabilized
 	case "TarjanSCC":
 		return gonum_org_v1_gonum_graph_topo_.TarjanSCC
+	case "TransitiveReduce":
+		return gonum_org_v1_gonum_graph_topo_.TransitiveReduce
 	case "UndirectedCyclesIn":
 		return gonum_org_v1_gonum_graph_topo_.UndirectedCyclesIn
 	}

@@ -47,6 +47,9 @@ func Make(list []string) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
+		if err := declareKept(pkg); err != nil {
+			return nil, err
+		}
 		var b bytes.Buffer
 		// A new file set omits the positions, which nobody needs.
 		if err := gcexportdata.Write(&b, token.NewFileSet(), pkg); err != nil {
@@ -68,6 +71,32 @@ func Make(list []string) ([]byte, error) {
 		return nil, err
 	}
 	return compressed.Bytes(), nil
+}
+
+// gonumKept has the types of the functions that gonum has removed, by package and name. Stored code
+// can call them, so package internal/engine/vm/gonum implements them for cells.
+var gonumKept = map[string]map[string]string{
+	packages.GonumPath + "floats/scalar":  {"Round": roundsFloat, "RoundEven": roundsFloat},
+	packages.GonumPath + "cmplxs/cscalar": {"Round": roundsComplex, "RoundEven": roundsComplex},
+}
+
+const (
+	roundsFloat   = "func(x float64, prec int) float64"
+	roundsComplex = "func(x complex128, prec int) complex128"
+)
+
+// declareKept adds the functions of gonumKept to a package.
+func declareKept(pkg *types.Package) error {
+	for name, source := range gonumKept[pkg.Path()] {
+		signature, err := types.Eval(token.NewFileSet(), pkg, token.NoPos, source)
+		if err != nil {
+			return err
+		}
+		if pkg.Scope().Insert(types.NewFunc(token.NoPos, pkg, name, signature.Type.(*types.Signature))) != nil {
+			return fmt.Errorf("%s declares %s again: remove it from gonumKept", pkg.Path(), name)
+		}
+	}
+	return nil
 }
 
 // Loader returns a function that returns the packages in a list as cells see them.
