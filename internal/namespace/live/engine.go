@@ -10,6 +10,7 @@ import (
 
 	"farm/internal/engine/cell"
 	"farm/internal/engine/vm/rtype"
+	"farm/internal/engine/yaegi"
 	ns "farm/internal/namespace"
 	"farm/internal/value/codec"
 	"farm/internal/value/track"
@@ -143,8 +144,12 @@ var checkStoredTypes = sync.OnceValue(codec.CheckGoVersion)
 // values with it.
 func checkSupported(engine string) error {
 	err := checkStoredTypes()
-	if err == nil && engine == ns.EngineVM {
+	switch {
+	case err != nil:
+	case engine == ns.EngineVM:
 		err = rtype.Supported()
+	default:
+		err = yaegi.Supported()
 	}
 	if err != nil {
 		return &ns.NotAllowedError{What: "this cell", Why: err.Error(), Pos: "1:1"}
