@@ -11,6 +11,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cli/cmdline"
+	"farm/cmd/farm/internal/remote/slurm"
 	"farm/cmd/farm/internal/view/console"
 	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/agent"
@@ -67,11 +68,32 @@ func (o *lifeOptions) validateLife(c *cli.Context) error {
 		return usage.Errorf("%s is %.40q, but must be a time in seconds since 1970: remove it, or set --lifetime", batch.EndVariable, text)
 	}
 	end := time.Unix(int64(seconds), 0)
-	o.lifetime = min(end.Sub(o.started), maxWorkerTime)
+	o.lifetime = lifetimeUntil(o.started, end)
 	o.slurmJob = os.Getenv("SLURM_JOB_ID")
-	if o.lifetime < minWorkerTime {
-		return usage.Errorf("%s says that the allocation is over at %s: if it lasts longer, set --lifetime", batch.EndVariable, end.UTC().Format(time.RFC3339))
+	if o.lifetime >= minWorkerTime {
+		return nil
 	}
+	// The variable keeps its first value when an administrator extends the allocation.
+	if err := o.askForLaterEnd(c.Context); err != nil {
+		return usage.Errorf("%s says that the allocation is over at %s (%v): if it lasts longer, set --lifetime", batch.EndVariable, end.UTC().Format(time.RFC3339), err)
+	}
+	return nil
+}
+
+// askForLaterEnd takes the lifetime from Slurm. It returns an error unless the allocation goes on.
+func (o *lifeOptions) askForLaterEnd(ctx context.Context) error {
+	if o.slurmJob == "" {
+		return errors.New("without SLURM_JOB_ID, farm cannot ask squeue")
+	}
+	end, err := slurm.End(ctx, o.slurmJob)
+	if err != nil {
+		return err
+	}
+	o.lifetime = lifetimeUntil(o.started, end)
+	if o.lifetime < minWorkerTime {
+		return errors.New("squeue confirms that it is over")
+	}
+	exportEnd(o.started.Add(o.lifetime))
 	return nil
 }
 

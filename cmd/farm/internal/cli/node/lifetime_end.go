@@ -116,10 +116,7 @@ func (l *lifespan) refreshEnd(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	lifetime := min(end.Sub(l.started), maxWorkerTime)
-	if end.IsZero() { // the allocation has no time limit
-		lifetime = maxWorkerTime
-	}
+	lifetime := lifetimeUntil(l.started, end)
 	if lifetime < l.lifetime {
 		// The new end can be in the past, but the worker needs endReserve to return its attempts.
 		lifetime = min(max(lifetime, time.Since(l.started)+endReserve), l.lifetime)
@@ -129,10 +126,23 @@ func (l *lifespan) refreshEnd(ctx context.Context) error {
 	}
 	steps := planEnd(l.started, lifetime, l.drainTimeout)
 	end = l.started.Add(lifetime)
-	// The commands that start from now on get the new end in their environment.
-	_ = os.Setenv(batch.EndVariable, strconv.FormatInt(end.Unix(), 10)) // the name is valid
+	exportEnd(end)
 	l.moveEnd(steps.handOver.Sub(l.schedule.handOver))
 	l.lifetime, l.schedule = lifetime, steps
 	l.log.Info("the end of this worker's allocation has moved", "ends", end.Format(time.RFC3339))
 	return nil
+}
+
+// lifetimeUntil returns the lifetime of a worker in an allocation. The end is zero if the allocation
+// has no time limit.
+func lifetimeUntil(started, end time.Time) time.Duration {
+	if end.IsZero() {
+		return maxWorkerTime
+	}
+	return min(end.Sub(started), maxWorkerTime)
+}
+
+// exportEnd gives the end of the allocation to the commands that start from now on.
+func exportEnd(end time.Time) {
+	_ = os.Setenv(batch.EndVariable, strconv.FormatInt(end.Unix(), 10)) // the name is valid
 }

@@ -8,6 +8,8 @@ import (
 	"io"
 	"log/slog"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -21,6 +23,7 @@ import (
 )
 
 func TestLifetimeSettings(t *testing.T) {
+	t.Setenv("SLURM_JOB_ID", "")
 	in := func(d time.Duration) string { return fmt.Sprint(time.Now().Add(d).Unix()) }
 	for _, c := range []struct {
 		slurm, args string
@@ -46,6 +49,44 @@ func TestLifetimeSettings(t *testing.T) {
 		if (err == nil) != (c.mistake == "") || err != nil && !strings.Contains(err.Error(), c.mistake) || err == nil && o.lifetime.Round(time.Hour).Hours() != c.hours {
 			t.Errorf("%+v: %v, %v", c, o.lifetime, err)
 		}
+	}
+}
+
+func TestStartAfterTheFirstEndOfTheAllocation(t *testing.T) {
+	past, later := time.Now().Add(-time.Hour).Unix(), time.Now().Add(3*time.Hour).Unix()
+	for name, c := range map[string]struct {
+		squeue  string // a shell script
+		hours   float64
+		mistake string
+	}{
+		"extended":                 {squeue: fmt.Sprint("echo 7 ", later), hours: 3},
+		"unlimited":                {squeue: "echo 7 NONE", hours: 8784},
+		"over":                     {squeue: fmt.Sprint("echo 7 ", past), mistake: "squeue confirms"},
+		"the controller is silent": {squeue: "echo no controller >&2; exit 1", mistake: "no controller): if it lasts longer, set --lifetime"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			if err := os.WriteFile(filepath.Join(dir, "squeue"), []byte("#!/bin/sh\n"+c.squeue), 0o700); err != nil {
+				t.Fatal(err)
+			}
+			t.Setenv("PATH", dir)
+			t.Setenv("SLURM_JOB_ID", "7")
+			t.Setenv(batch.EndVariable, fmt.Sprint(past))
+			var o lifeOptions
+			err := (&cli.App{Writer: io.Discard, Flags: o.lifeFlags(), Action: o.validateLife}).Run([]string{"farm"})
+			if c.mistake != "" {
+				if err == nil || !strings.Contains(err.Error(), c.mistake) {
+					t.Errorf("got %v, want %q", err, c.mistake)
+				}
+				return
+			}
+			if err != nil || o.lifetime.Round(time.Hour).Hours() != c.hours {
+				t.Fatalf("got a lifetime of %v and %v, want %v hours", o.lifetime, err, c.hours)
+			}
+			if got, want := os.Getenv(batch.EndVariable), fmt.Sprint(o.started.Add(o.lifetime).Unix()); got != want {
+				t.Errorf("commands get the end %s, want %s", got, want)
+			}
+		})
 	}
 }
 
