@@ -79,6 +79,9 @@ func packedSystem() ([]byte, error) {
 // Adopt makes time.LoadLocation fall back to the database that the parent process has passed with
 // Share, and then to the built-in one. It leaves no open descriptor.
 func Adopt() error {
+	if err := checkLastResort(setLastResort); err != nil {
+		return err
+	}
 	text, shared := os.LookupEnv(sharedVariable)
 	if !shared {
 		fallBackTo(builtIn) // the program may also import time/tzdata

@@ -10,6 +10,9 @@ func Share(*exec.Cmd) (release func(), err error) { return func() {}, nil }
 
 // Adopt makes time.LoadLocation fall back to the built-in database.
 func Adopt() error {
+	if err := checkLastResort(setLastResort); err != nil {
+		return err
+	}
 	fallBackTo(builtIn) // the program may also import time/tzdata
 	return nil
 }

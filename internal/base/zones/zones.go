@@ -19,6 +19,7 @@ import (
 	"io/fs"
 	"os"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -43,6 +44,10 @@ var builtIn = sync.OnceValue(func() fs.FS {
 
 // setLastResort sets the function that time.LoadLocation calls if it finds no file for a zone.
 //
+// Go has no public way to do that. ZONEINFO names a file, which a confined process cannot open, and
+// time.LoadLocationFromTZData does not reach time.Local or the calls of time.LoadLocation in other
+// packages. If Go removes the function, farm does not link. If Go stops using it, Adopt fails.
+//
 //go:linkname setLastResort time.registerLoadFromEmbeddedTZData
 func setLastResort(func(name string) (string, error))
 
@@ -58,6 +63,20 @@ func fallBackTo(databases ...func() fs.FS) {
 		}
 		return "", syscall.ENOENT
 	})
+}
+
+// checkLastResort returns an error unless time.LoadLocation uses the function that set receives. The
+// caller must call fallBackTo afterwards.
+func checkLastResort(set func(func(name string) (string, error))) error {
+	// The smallest rules have a header, six counts, one offset with two flags, and an empty name.
+	const zero, one = "\x00\x00\x00\x00", "\x00\x00\x00\x01"
+	const rules = "TZif\x00" + "reserved bytes." + zero + zero + zero + zero + one + one + zero + "\x00\x00" + "\x00"
+	set(func(string) (string, error) { return rules, nil })
+	if _, err := time.LoadLocation("farm/probe"); err != nil {
+		return fmt.Errorf("this worker was built with %s, whose package time does not use farm's time zones; "+
+			"build farm with Go 1.27 (GOTOOLCHAIN=go1.27.5), or install a newer farm", runtime.Version())
+	}
+	return nil
 }
 
 const (

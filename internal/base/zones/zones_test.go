@@ -61,6 +61,19 @@ func TestChoiceOfTheDatabase(t *testing.T) {
 	}
 }
 
+func TestGoUsesTheLastResort(t *testing.T) {
+	ignore := func(func(string) (string, error)) {}
+	if err := checkLastResort(ignore); err == nil || !strings.Contains(err.Error(), "build farm with Go") {
+		t.Errorf("if Go ignores the function: got %v, want a refusal", err)
+	}
+	if err := Adopt(); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := time.LoadLocation("Mars/Olympus"); err == nil {
+		t.Error("the rules of the check have stayed")
+	}
+}
+
 // Stored times and schedules can name each zone of the database that comes with Go.
 func TestBuiltInHasTheZonesOfGo(t *testing.T) {
 	tier.Gate(t)
