@@ -47,7 +47,7 @@ func lazyGCEnv() []string {
 type toolchain struct {
 	command string // path of its go command
 	// The results of "go env".
-	GOROOT, GOVERSION, GOMOD, GOWORK, GOFLAGS, GOCACHE, GOMODCACHE string
+	GOROOT, GOVERSION, GOMOD, GOWORK, GOFLAGS, GOEXPERIMENT, GOCACHE, GOMODCACHE string
 }
 
 // findToolchain asks the go command of the PATH, which may switch to the release that go.mod names.
@@ -57,7 +57,7 @@ func findToolchain(ctx context.Context, dir string) (*toolchain, error) {
 		return nil, fmt.Errorf("there is no command go in the PATH: %w", ErrNoGo)
 	}
 	t := &toolchain{command: command}
-	out, err := t.run(ctx, dir, nil, "env", "-json", "GOROOT", "GOVERSION", "GOMOD", "GOWORK", "GOFLAGS", "GOCACHE", "GOMODCACHE")
+	out, err := t.run(ctx, dir, nil, "env", "-json", "GOROOT", "GOVERSION", "GOMOD", "GOWORK", "GOFLAGS", "GOEXPERIMENT", "GOCACHE", "GOMODCACHE")
 	if err != nil {
 		return nil, err
 	}
@@ -118,6 +118,17 @@ func (t *toolchain) linkFlags() []string {
 	return flags
 }
 
+// experimentEnv returns the variable that gives the runtime encoding/json/jsontext, if the user's
+// GOEXPERIMENT removes that package. Otherwise it returns nil, because an executable records the
+// variable, and a repeated command must build the same bytes.
+func (t *toolchain) experimentEnv() []string {
+	experiments := strings.Split(t.GOEXPERIMENT, ",")
+	if !slices.Contains(experiments, "nojsonv2") && !slices.Contains(experiments, "none") {
+		return nil
+	}
+	return []string{"GOEXPERIMENT=" + t.GOEXPERIMENT + ",jsonv2"} // the last word wins
+}
+
 // goError is the standard error of a go command that has failed.
 type goError string
 
@@ -127,7 +138,7 @@ func (e goError) Error() string { return string(e) }
 func (t *toolchain) newCmd(ctx context.Context, dir string, env []string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, t.command, args...)
 	cmd.Dir = dir
-	cmd.Env = slices.Concat(cmd.Environ(), []string{"GO111MODULE=on"}, env)
+	cmd.Env = slices.Concat(cmd.Environ(), []string{"GO111MODULE=on"}, t.experimentEnv(), env)
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	cmd.WaitDelay = stopDelay
 	return cmd
