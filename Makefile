@@ -25,10 +25,24 @@ GO_TESTS ?= $(shell $(GO) env GOROOT)/test
 # Modules that "make lint" checks.
 LINTED ?= . tools/dist examples/sweep tools/peers
 
+# All builds get the same flags, also those inside tests, so that they share their compiled packages. The compiler needs a third
+# less time if it seldom collects garbage, and writes no data for debuggers. Neither changes the machine code. With -trimpath,
+# the last release and the programs of tests share packages too. The user's own flags come last, and so overrule these.
+ifndef FARM_GOFLAGS
+export FARM_GOFLAGS := -trimpath -gcflags=all=-dwarf=false '-toolexec=env GOGC=off GOMEMLIMIT=1500MiB'
+export GOFLAGS := $(FARM_GOFLAGS) $(shell $(GO) env GOFLAGS)
+endif
+
 # The packages of "make test". Most tests take longer to build than to run, so the list is short.
 # Slow packages come first, so that none runs alone at the end.
 CORE := scheduler internal/worker replica internal/namespace/live replica/internal/consensus chaos fsm examples chaos/features replica/internal/sim tasks \
   internal/value/codec internal/engine/vm internal/engine/yaegi internal/engine/cell internal/namespace scheduler/record scheduler/internal/...
+# The other packages, again with the slow ones first.
+SLOW   := cmd/farm chaos/compat chaos/methods examples/accounts examples/tickets internal/worker/internal/program
+OTHERS  = $(addprefix ./,$(SLOW)) $(filter-out $(shell $(GO) list $(addprefix ./,$(CORE))),$(shell $(GO) list ./...))
+# The tests of CORE that the gate runs. .ci/run leaves out those that "make test" has just passed.
+CORE_TESTS    ?= .
+CORE_PACKAGES ?= $(addprefix ./,$(CORE))
 
 # The race detector is slow, so it checks only the packages in these folders that start goroutines.
 # In the gate that is the way of a task through client, node and worker, with a few tests of whole nodes.
@@ -41,27 +55,31 @@ RACE     = $(filter-out %/gobuild %/sim,$(sort $(patsubst %/,./%,$(dir $(shell g
 # The race detector compiles everything again. Without inlining, that takes a third less time.
 # The standard library and the vm keep it, because tests spend their time there.
 QUICK := -gcflags='all=-l -dwarf=false' -gcflags=std=-dwarf=false -gcflags=./internal/engine/vm/...=-dwarf=false
-# The compiler and the linker need less time if they seldom collect garbage. The build cache ignores this flag.
-LAZY := -toolexec='env GOGC=off GOMEMLIMIT=1500MiB'
 # The farms of tests announce their tokens in FARM_CONFIG_DIR, and must not find the logins of the user.
 # The go command must not reuse results, because it does not know the source of the programs that tests start.
 GOTEST = export FARM_CONFIG_DIR=$$(mktemp -d) && trap 'rm -rf "$$FARM_CONFIG_DIR"' EXIT && \
-  $(GO) test -count=1 -vet=off -timeout=1h $(LAZY) $(TEST)
+  $(GO) test -count=1 -vet=off -timeout=1h $(TEST)
 PROCESSORS = $(shell getconf _NPROCESSORS_ONLN)
 
 .DEFAULT_GOAL := help
-.PHONY: help build generate packages module-path clean test check nightly lint sim bench-peers bench-all
-.PHONY: command check-generate test-all test-race test-engines test-packages
+.PHONY: help demo build install generate packages module-path clean test check nightly lint sim bench-peers bench-all
+.PHONY: command programs check-generate check-code test-all test-core test-others test-portable test-race test-engines test-packages
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
+demo: ## build farm, and count words on a local farm of three nodes
+	$(GO) run ./cmd/farm map --call Count --fold total:Merge --in examples/wordcount/texts.jsonl examples/wordcount/wordcount.go
+
 build: ## build the farm command into bin/farm
-	$(GO) build $(LAZY) -o bin/farm ./cmd/farm
+	$(GO) build -o bin/farm ./cmd/farm
+
+install: ## install the farm command, as "go install" does
+	$(GO) install ./cmd/farm
 
 # The generated type data must be that of this release of Go, whichever version is installed.
 generate: ## update the generated files: protobuf, type data, example texts
-	GOTOOLCHAIN=go1.27.5 $(GO) generate ./...
+	GOTOOLCHAIN=go1.27.5 $(GO) generate $(GENERATE) ./...
 
 packages: ## build packages, archives and images into dist: PLATFORMS=host VERSION=v1.2.3
 	rm -rf dist
@@ -81,7 +99,7 @@ test: command ## run the short tests of the core, and kill real nodes
 	@$(GOTEST) -short -p $$(($(PROCESSORS) + 1)) $(addprefix ./,$(CORE))
 
 check: ## run the gate: lint, generated files, all tests but the nightly ones, and the race detector
-	$(MAKE) -k check-generate lint test-all test-race
+	$(MAKE) -k check-generate check-code
 
 # Some nightly tests start hundreds of workers or fill the memory, so one package runs at a time.
 nightly: ## run the rest for some hours, with a new seed; SEED=N repeats it
@@ -123,24 +141,41 @@ bench-all: build ## measure the figures of docs/performance.md, in 20 to 40 minu
 # Several tests build the command. Without this target, they would all compile it at the same time.
 command:
 	$(GO) mod download
-	$(GO) run $(LAZY) -exec true ./cmd/farm
+	$(GO) run -exec true ./cmd/farm
 
 # This target compares the checkout before and after, so it also works with uncommitted changes.
+# It skips the files that a test writes, because that test compares them in the gate.
 check-generate:
 	@state() { git diff --binary; git ls-files -o --exclude-standard | while IFS= read -r f; do echo "$$f $$(git hash-object "$$f")"; done; }; \
 	  before=$$(state | git hash-object --stdin); \
-	  $(MAKE) generate || exit; \
+	  $(MAKE) generate GENERATE='-skip "go test"' || exit; \
 	  after=$$(state | git hash-object --stdin); \
 	  if [ "$$before" != "$$after" ]; then git status --short; echo "generated files are stale: run make generate and commit"; exit 1; fi
 
-# Programs need the standard library with other flags, which tests would compile within their time limits.
+# Tests often wait, so the linters run beside them, in the processor time that they leave.
+check-code:
+	trap 'kill 0' INT; nice -n 19 $(MAKE) lint & lint=$$!; \
+	  $(MAKE) -k test-all test-race; tests=$$?; wait $$lint && exit $$tests
+
+# Programs need the standard library without cgo, which tests would compile within their time limits.
+programs:
+	CGO_ENABLED=0 $(GO) build ./internal/program/host
+
 # Two packages at a time run two farms for each processor. With more, starved nodes lose their leader.
 ALL ?= -p 2
-test-all: command
-	CGO_ENABLED=0 $(GO) build $(LAZY) -trimpath ./internal/program/host
-	$(GOTEST) $(TAGS) $(ALL) ./...
+test-all: test-core test-others test-portable
+
+test-core: command programs
+	@$(GOTEST) $(TAGS) $(ALL) -run '$(value CORE_TESTS)' $(CORE_PACKAGES)
+
+test-others: command programs
+	@$(GOTEST) $(TAGS) $(ALL) $(OTHERS)
+
+test-portable:
 	$(GOTEST) -tags portable -run '^TestPlain' ./internal/sandbox
 
+# By default, each process under the race detector sleeps for a second before it exits.
+test-race: export GORACE = atexit_sleep_ms=0
 test-race:
 	$(GOTEST) $(TAGS) -race $(QUICK) $(RACE)
 	$(GOTEST) -race $(QUICK) -run '^Test($(NODES))$$' ./replica
