@@ -236,14 +236,17 @@ func splitReadme(t *testing.T) (before, after []block) {
 	return all[:i], all[i:]
 }
 
-// runFirstCommand runs the first line of the README's first block, in a copy of the files that it reads.
-// The second block has the beginning of its output. It returns the folder of that copy.
+// runFirstCommand runs the recipe of the README's first command, in a copy of the files that it
+// reads. The second block has the beginning of its output. It returns the folder of that copy.
 func runFirstCommand(t *testing.T, binary string) (dir string) {
 	page := blocks(t, readme)
 	line, _, _ := strings.Cut(page[0].text, "\n")
-	args, ok := strings.CutPrefix(line, "go run ./cmd/farm ")
-	if !ok {
-		t.Fatalf("the first command is %q", line)
+	dryRun := exec.CommandContext(t.Context(), "make", "-n", "--no-print-directory", "GO=go", strings.TrimPrefix(line, "make "))
+	dryRun.Dir = checkout(t)
+	recipe, err := dryRun.Output()
+	args, ok := strings.CutPrefix(string(recipe), "go run ./cmd/farm ")
+	if err != nil || !ok {
+		t.Fatalf("the first command is %q, and runs %q: %v", line, recipe, err)
 	}
 	dir = t.TempDir()
 	if err := os.CopyFS(filepath.Join(dir, "examples", "wordcount"), os.DirFS("wordcount")); err != nil {
@@ -252,8 +255,9 @@ func runFirstCommand(t *testing.T, binary string) (dir string) {
 	cmd := exec.CommandContext(t.Context(), binary, strings.Fields(args)...)
 	cmd.Dir = dir
 	cmd.Env = append(os.Environ(), "FARM_ADDR=", "FARM_CONFIG_DIR="+t.TempDir())
-	got, err := cmd.CombinedOutput()
-	if want := strings.TrimSuffix(page[1].text, "…\n"); err != nil || !strings.HasPrefix(string(got), want) {
+	printed, err := cmd.CombinedOutput()
+	got := string(recipe) + string(printed)
+	if want := strings.TrimSuffix(page[1].text, "…\n"); err != nil || !strings.HasPrefix(got, want) {
 		t.Errorf("%v, it prints\n%snot\n%s", err, got, want)
 	}
 	return dir

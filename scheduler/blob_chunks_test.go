@@ -462,9 +462,9 @@ func TestLongChunksNeedTheirLevel(t *testing.T) {
 		level, size uint64
 		want        record.Code
 	}{
-		{chunk.LongLevel - 1, 512<<10 + 1, record.Limit},
-		{chunk.LongLevel, 2 << 20, record.OK},
-		{chunk.LongLevel, 2<<20 + 1, record.Limit},
+		{since.LongChunks - 1, 512<<10 + 1, record.Limit},
+		{since.LongChunks, 2 << 20, record.OK},
+		{since.LongChunks, 2<<20 + 1, record.Limit},
 	} {
 		s := mustLoad(plainRecords{})
 		s.Step(&record.RaiseLevel{Level: c.level})

@@ -90,6 +90,7 @@ func TestMapStopsAtTheLimitOfUnreadResults(t *testing.T) {
 
 func TestMapStopsAtTheLimitOfUnreadTasks(t *testing.T) {
 	tier.Gate(t)
+	tier.NoRace(t, "it takes ten times as long, and smaller jobs run the same code")
 	faketime.Test(t, func(t *testing.T) {
 		var job quickJob
 		stallAtFirstResult(t, job.start(t, 0), Map{Call: "f", Chunk: 1}, send.MaxUnread+10)

@@ -743,8 +743,7 @@ const (
 	// StagedJobs is the level from which a job can take its inputs from earlier ones.
 	StagedJobs = 12
 
-	// LongChunks is the level from which a chunk can have chunk.MaxLongBytes. Senders know it as
-	// chunk.LongLevel.
+	// LongChunks is the level from which a chunk can have chunk.MaxLongBytes.
 	LongChunks = 12
 )
 

@@ -3,6 +3,8 @@ package sim_test
 import (
 	"strings"
 	"testing"
+
+	"farm/internal/testutil/tier"
 )
 
 // busyLoop is the beginning of the transcripts of this file.
@@ -28,10 +30,10 @@ func inEachKindOfRound(t *testing.T, transcripts map[string]string) {
 	t.Helper()
 	for name, text := range transcripts {
 		for kind, rounds := range kindsOfRounds {
-			if testing.Short() && kind != "sprints without a flag" {
-				continue
-			}
 			t.Run(name+"/"+kind, func(t *testing.T) {
+				if kind != "sprints without a flag" {
+					tier.Gate(t)
+				}
 				t.Parallel()
 				runWithSeeds(t, busyLoop+rounds+text)
 			})

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"farm/internal/testutil/seeds"
+	"farm/internal/testutil/tier"
 	"farm/replica/internal/sim"
 )
 
@@ -108,9 +109,8 @@ func TestPlannedEndsCostNoFinishedRound(t *testing.T) {
 		if moments == nil {
 			moments = slices.Concat(earlyMoments, []string{effectMoment}, lateMoments)
 		}
-		if testing.Short() { // the last moments have the most rounds to lose
-			moments = moments[len(moments)-1-i%min(len(moments), len(lateMoments)):][:1]
-		}
+		// A short test has one of the last moments, which have the most rounds to lose.
+		shortMoment := moments[len(moments)-1-i%min(len(moments), len(lateMoments))]
 		t.Run(end.name, func(t *testing.T) {
 			t.Parallel()
 			for _, moment := range moments {
@@ -121,7 +121,12 @@ func TestPlannedEndsCostNoFinishedRound(t *testing.T) {
 				if moment == effectMoment {
 					text += "effects\nunflagged\n"
 				}
-				t.Run(moment, func(t *testing.T) { runWithSeeds(t, text) })
+				t.Run(moment, func(t *testing.T) {
+					if moment != shortMoment {
+						tier.Gate(t)
+					}
+					runWithSeeds(t, text)
+				})
 			}
 		})
 	}
