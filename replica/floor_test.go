@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"log/slog"
@@ -16,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
@@ -93,8 +95,9 @@ const (
 )
 
 // formerFarm returns a stopped cluster whose folders have formerLevel, and the variable x in the
-// namespace a. With a secret, the farm is secured. Its nodes have no --join.
-func formerFarm(t *testing.T, secret *credential.Token) *testCluster {
+// namespace a. With a secret, the farm is secured. Its nodes have no --join. Its log ends with the
+// given work, in any order.
+func formerFarm(t *testing.T, secret *credential.Token, work ...record.Command) *testCluster {
 	t.Helper()
 	c := newFakeCluster(t)
 	var nodes []*formerNode
@@ -122,6 +125,14 @@ func formerFarm(t *testing.T, secret *credential.Token) *testCluster {
 	patch := &record.Delta{Put: []record.Item{{Key: "x", Value: []byte("acknowledged")}}}
 	_, err := leader.Raft.Propose(t.Context(), store.Encode(&record.Submit{ID: "set", Namespace: "a", Kind: record.Patch, Body: patch.Encode()}))
 	noError(t, err)
+	var proposals errgroup.Group
+	for _, command := range work {
+		proposals.Go(func() error {
+			_, err := leader.Raft.Propose(t.Context(), store.Encode(command))
+			return err
+		})
+	}
+	noError(t, proposals.Wait())
 	time.Sleep(time.Second) // the followers apply the log
 	for i := range nodes {
 		nodes[len(nodes)-1-i].stop()
@@ -272,7 +283,12 @@ func TestSilentMemberHoldsBackOnlyHigherLevels(t *testing.T) {
 func TestNoLeaderServesWithoutReceipts(t *testing.T) {
 	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
-		c := formerFarm(t, nil)
+		work := make([]record.Command, 5000) // more than one record.AdoptWork covers
+		for i := range work {
+			patch := &record.Delta{Put: []record.Item{{Key: "x", Value: fmt.Append(nil, i)}}}
+			work[i] = &record.Submit{ID: fmt.Sprint("set", i), Namespace: "b", Kind: record.Patch, Body: patch.Encode()}
+		}
+		c := formerFarm(t, nil, work...)
 		c.cfg[0].HoldLevel(record.FloorLevel)
 		c.cfg[1].HoldLevel(record.FloorLevel)
 		c.startInBackground(0, 1)()

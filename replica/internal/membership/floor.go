@@ -2,6 +2,7 @@ package membership
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"farm/replica/internal/logtypes"
 	"farm/replica/internal/peers"
 	"farm/replica/internal/store"
+	"farm/scheduler"
 	"farm/scheduler/record"
 )
 
@@ -89,8 +91,8 @@ func (m *Members) refuseOlderFarm(ctx context.Context, peer peers.Peer) error {
 }
 
 // PrepareToLead is the consensus.Config.Prepare of the node. It gives a new cluster its ID, raises
-// the feature level to the floor, and begins the adoption of the stored work. So all work that a
-// leader accepts leaves its receipts. It can run before the store has its log.
+// the feature level to the floor, and adopts the stored work. It can run before the store has its
+// log.
 func (m *Members) PrepareToLead(raft *consensus.Raft) error {
 	ctx := m.life.Ctx
 	isNew := m.store.Cluster() == ""
@@ -111,13 +113,28 @@ func (m *Members) PrepareToLead(raft *consensus.Raft) error {
 			m.logRaisedLevel(record.FloorLevel)
 		}
 	}
-	// A restored backup can have the floor, and no receipts yet.
-	if hasBegun, _ := m.adoption(); hasBegun {
-		return nil
-	}
-	_, err := raft.Propose(ctx, store.Encode(&record.AdoptWork{}))
-	return err
+	return m.adoptWork(ctx, raft) // a restored backup can have the floor, and no receipts yet
 }
+
+// adoptWork gives receipts to the work that release 0.11 or an earlier one has stored, one portion
+// in each entry. No leader may serve before the last portion, because a script that starts again
+// would find neither the receipts of its work nor the marks that they replace.
+func (m *Members) adoptWork(ctx context.Context, raft *consensus.Raft) error {
+	waiting := background.NewReminder(m.log, "the farm serves no clients until its stored work is migrated")
+	for {
+		var isComplete bool
+		m.store.FSM.View(func(state *scheduler.State) { _, isComplete = state.Ledgers().AreKept() })
+		if isComplete {
+			return nil
+		}
+		if _, err := raft.Propose(ctx, store.Encode(&record.AdoptWork{})); err != nil {
+			return err
+		}
+		waiting.LogIfDue(errAdopting)
+	}
+}
+
+var errAdopting = errors.New("the leader is giving receipts to the finished tasks of an earlier release")
 
 // awaitFloor waits until the state of this node has reached the floor. It returns ErrJoin if a
 // member appears that supports less.

@@ -7,7 +7,6 @@ import (
 
 	"farm/replica/internal/background"
 	"farm/replica/internal/store"
-	"farm/scheduler"
 	"farm/scheduler/record"
 )
 
@@ -23,46 +22,16 @@ const (
 )
 
 // raiseLevelWhenPossible raises the feature level above the floor as soon as every member supports
-// a higher one, while this node leads. It also completes the adoption that PrepareToLead has begun.
-// It returns when the farm is up to date, or when ctx ends.
+// a higher one, while this node leads. It returns when the farm has the highest level that this
+// node supports, or when ctx ends.
 func (m *Members) raiseLevelWhenPossible(ctx context.Context) {
-	for !m.isUpToDate() {
+	for m.store.Level() < m.cfg.Level {
 		pause := levelEvery
 		if m.store.Leads() {
-			m.completeAdoption(ctx)
 			m.RaiseLevel(ctx)
 			pause = levelRetryPause
 		}
-		if m.isUpToDate() || !background.Sleep(ctx, pause) {
-			return
-		}
-	}
-}
-
-// isUpToDate reports whether the farm has the highest level that this node supports, and receipts
-// for all its work.
-func (m *Members) isUpToDate() bool {
-	_, isComplete := m.adoption()
-	return isComplete && m.store.Level() >= m.cfg.Level
-}
-
-// adoption returns the progress of record.AdoptWork. Work with a chosen ID leaves a receipt in its
-// namespaces, so that it runs only once. New work does so as soon as the adoption has begun. The
-// work that release 0.11 or an earlier one has stored gets its receipts in portions.
-func (m *Members) adoption() (hasBegun, isComplete bool) {
-	m.store.FSM.View(func(state *scheduler.State) { hasBegun, isComplete = state.Ledgers().AreKept() })
-	return hasBegun, isComplete
-}
-
-// completeAdoption proposes record.AdoptWork until all stored work has its receipts, or a proposal
-// fails.
-func (m *Members) completeAdoption(ctx context.Context) {
-	for {
-		if _, isComplete := m.adoption(); isComplete {
-			return
-		}
-		if err := m.store.Commit(ctx, &record.AdoptWork{}); err != nil {
-			m.log.Debug("the stored work has not got its receipts", "error", err) // the next check tries again
+		if m.store.Level() >= m.cfg.Level || !background.Sleep(ctx, pause) {
 			return
 		}
 	}

@@ -13,7 +13,8 @@ import (
 
 // This file covers upgrades. Each farm begins at the feature level of the last release, and most
 // farms rise to the newest level. Some begin without receipts, which stands for the data of release
-// 0.11 and earlier. The leader then adopts their work under load.
+// 0.11 and earlier. A leader of release 0.12 then adopts their work under load, so
+// stored logs can have such histories.
 
 // doRaise raises the feature level to the newest one, and then gives the stored work its receipts
 // if it lacks them.
