@@ -3,7 +3,6 @@
 version: "2"
 
 run:
-  timeout: 20m
   allow-parallel-runners: true # another checkout may be linted at the same time
 
 linters:

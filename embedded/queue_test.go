@@ -19,7 +19,7 @@ const maxNamespaceTasks = 100_000
 // Submissions to a full namespace wait if they want to, and get the free places in the order
 // in which they came. Then many tasks are cancelled at once.
 func TestWaitForRoom(t *testing.T) {
-	tier.Gate(t)
+	tier.Nightly(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	c := open(t, t.TempDir(), embedded.Options{Replicas: 1, Slots: 1}).Client()

@@ -29,29 +29,20 @@ type size struct {
 
 // The reports of the worst incident exceed what the log keeps, so the node that is away needs a
 // snapshot.
-var (
-	shortSize = size{
-		stepsPerTenth: 110,
-		ordersPerStep: 2,
-		customers:     8,
-		usual:         incident{parcels: 20, reports: 5},
-		worst:         incident{parcels: 500, reports: 300},
-	}
-	fullSize = size{
-		stepsPerTenth: 3050,
-		ordersPerStep: 4,
-		customers:     200,
-		usual:         incident{parcels: 500, reports: 5},
-		worst:         incident{parcels: 20_000, reports: 3000},
-		pause:         time.Minute,
-	}
-)
+var fullSize = size{
+	stepsPerTenth: 3050,
+	ordersPerStep: 4,
+	customers:     200,
+	usual:         incident{parcels: 500, reports: 5},
+	worst:         incident{parcels: 20_000, reports: 3000},
+	pause:         time.Minute,
+}
 
 // TestYear lives through ten parts of a year, and compares the nodes after the first with those
 // after the last. The first has the worst incident, which fills the buffers of the nodes, so that
 // later growth is a leak. After it no node restarts, because that would hide a leak.
 func TestYear(t *testing.T) {
-	tier.Gate(t)
+	tier.Nightly(t)
 	r := startRun(t)
 	r.liveTenth(r.liveWorstIncident)
 	time.Sleep(r.size.pause)
@@ -85,10 +76,7 @@ type run struct {
 }
 
 func startRun(t *testing.T) *run {
-	r := &run{farm: startFarm(t, nodeMemory, "--no-work"), size: shortSize}
-	if tier.IsNightly {
-		r.size = fullSize
-	}
+	r := &run{farm: startFarm(t, nodeMemory, "--no-work"), size: fullSize}
 	r.model = newModel(r.size.customers)
 	r.shop = &shop{calendar: calendar{start: time.Now(), step: year / time.Duration(10*r.size.stepsPerTenth)}}
 	t.Cleanup(func() {

@@ -20,7 +20,7 @@ import (
 )
 
 // A loop without --store-every holds rounds back, but can do all that ordinary rounds can. So each
-// generated plan runs in both ways, and both must give the result of the model.
+// generated plan must give the result of the model in each way. The gate has only the default.
 
 // waysToStore has the flags of each way. A tiny interval stores each round.
 var waysToStore = map[string][]string{
@@ -63,9 +63,9 @@ func mustNot(t *testing.T, err error) {
 func TestEffectsOfLoops(t *testing.T) {
 	tier.Gate(t)
 	t.Parallel()
-	ways := []string{"ordinary", "default"}
+	ways := []string{"default"}
 	if tier.IsNightly {
-		ways = append(ways, "hourly")
+		ways = []string{"ordinary", "default", "hourly"}
 	}
 	startEffectFarm(t, localfarm.ClusterOptions{}).runPlans(t, []string{"methods", "vm", "yaegi"}, ways)
 }
@@ -172,7 +172,7 @@ func TestLoopsWithoutASandbox(t *testing.T) {
 		l.wantCalls(f.granted)
 	})
 	t.Run("methods", func(t *testing.T) {
-		l := f.newLoop(t, "methods", plainPlan("vote", manyRounds))
+		l := f.newLoop(t, "methods", plainPlan("vote", manyRounds/3)) // ordinary rounds are slow
 		l.notice = "--store-every"
 		l.run()
 		l.wantRoundsInTheLog(true)

@@ -27,7 +27,7 @@ const falseAlarm = 5e-8
 // with a mean of 16. The test accepts a mean from about 6 to 33 for each kind of event, and from 11
 // to 23 for all.
 func TestRareEventsOfLoopsKeepTheirDistribution(t *testing.T) {
-	tier.Gate(t)
+	tier.Nightly(t)
 	t.Parallel()
 	const samples = 40
 	f := startEffectFarm(t, localfarm.ClusterOptions{})

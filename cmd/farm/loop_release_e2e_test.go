@@ -16,7 +16,7 @@ import (
 
 // A worker of the last release holds the rounds of a default loop, and runs each effect once.
 func TestEffectsOfLoopsOnAWorkerOfTheLastRelease(t *testing.T) {
-	tier.Gate(t)
+	tier.Nightly(t)
 	t.Parallel()
 	old, err := released.Last.Binary(t.Context())
 	if errors.Is(err, released.ErrNoHistory) {

@@ -106,7 +106,7 @@ func TestDamagedExport(t *testing.T) {
 
 // TestEndlessExport reads more than a namespace can hold.
 func TestEndlessExport(t *testing.T) {
-	tier.Gate(t)
+	tier.Nightly(t)
 	if _, err := ReadExport(&endless{}); !isLimit(err) {
 		t.Errorf("a file without end: %v", err)
 	}
