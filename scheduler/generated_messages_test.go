@@ -32,7 +32,6 @@ type message struct {
 	step         string // the plain step whose part has sent it, or empty
 	mark         string // see sentMark; empty once somebody has given the message up
 
-	isRequest bool   // its sender hears of its cancellation
 	inOrder   bool   // it is live, and nothing of its own lets it leave its place
 	ended     int64  // when it has failed or was cancelled, or 0
 	stalledIn string // see followLoopFailure: the beginning of the origins in its loop, or empty
@@ -97,8 +96,6 @@ func (m *mail) followStep(h *history, c *ChangeStep) {
 	switch c.Change {
 	case SkipMessage:
 		m.giveUp(func(k *message) bool { return k.id == c.ID })
-	case StopStep, CutRound:
-		m.giveUp(func(k *message) bool { return k.isRequest && strings.HasPrefix(k.origin, c.ID+"/r") })
 	case RemoveStep:
 		m.giveUp(func(k *message) bool { return strings.HasPrefix(k.origin, c.ID+"/r") })
 	case UndoStep:
@@ -148,9 +145,6 @@ func (m *mail) add(t *Task, asked *Submit, sender *Task, report *Complete) {
 		k.origin = ""
 	}
 	k.inOrder = asked.Delay == 0 && asked.Options.At == 0 && asked.Options.Sharing == nil
-	k.isRequest = slices.ContainsFunc(report.Submits, func(c *Submit) bool {
-		return slices.Contains(report.Replies, c.ID) && slices.Contains(c.Options.After, t.ID)
-	})
 	if sender.Parent == "" {
 		k.step = m.parts[sender.ID]
 	}
@@ -206,7 +200,7 @@ func (m *mail) followEnd(h *history, t *Task) {
 	} else if i := m.find(t.ID); i >= 0 {
 		m.open[i].inOrder, m.open[i].ended = false, t.Finished
 		mayExpire := h.crowded || (t.Options != nil && t.Options.Keep != 0)
-		if t.State == Failed && mayExpire {
+		if (t.State == Failed && mayExpire) || isAnsweredByCut(h, t) {
 			m.open[i].mark = ""
 		}
 	}
@@ -214,6 +208,17 @@ func (m *mail) followEnd(h *history, t *Task) {
 	if t.State != Succeeded {
 		m.followLoopFailure(t)
 	}
+}
+
+// isAnsweredByCut reports whether a task is a request that a stopping loop has cancelled, and whose
+// reply tells that to the sender. A cut also cancels the requests that are sent while it lasts.
+func isAnsweredByCut(h *history, t *Task) bool {
+	loop, _, isOfLoop := strings.Cut(t.Origin(), "/r")
+	if !isOfLoop || t.State != Cancelled || !t.Binding().Replied {
+		return false
+	}
+	x := h.s.StepInfo(loop, nil)
+	return x != nil && x.Stopping
 }
 
 // followLoopFailure allows for the documented exception: after a failure, a loop takes its later
