@@ -20,3 +20,21 @@ func TestLoopNamesAStuckTaskOutsideItsGroup(t *testing.T) {
 		}
 	}
 }
+
+func TestLoopNamesADependencyOnALaterSuperstep(t *testing.T) {
+	s, part := newBankWithLoop(t)
+	c := record.Complete{Status: record.Success}
+	request := ask(&c, part+"/1", "acct-1", "acct-2")
+	dependent := methodCall(part+"/2", "acct-3", "A.Pay", "")
+	dependent.Options.After, dependent.Options.AfterWhen = c.Replies, record.AllSucceeded
+	c.Submits = append(c.Submits, dependent)
+	s.report(part, c)
+	if got := s.state.StepInfo("l", nil).Blocked; got != "" {
+		t.Errorf("the request still runs, but the loop says %q", got)
+	}
+	s.send(request.ID)
+	want := "task " + dependent.ID + " depends on task " + c.Replies[0] + ", which runs in a later superstep"
+	if got := s.state.StepInfo("l", nil).Blocked; !strings.HasPrefix(got, want) {
+		t.Errorf("the loop says %q, want %q", got, want)
+	}
+}

@@ -77,6 +77,12 @@ func (s *State) describeStandstill(step *loops.Step) string {
 	if slices.ContainsFunc(live, func(t *record.Task) bool { return s.steps.AwaitsWorkOutside(t, s.tasks) }) {
 		return ""
 	}
+	for _, task := range live {
+		if later := step.AwaitedOfLaterSuperstep(task, s.tasks); later != nil {
+			return fmt.Sprintf("task %s depends on task %s, which runs in a later superstep and so waits for it; "+
+				"cancel the former, and let the latter submit its work", task.ID, later.ID)
+		}
+	}
 	return fmt.Sprintf("no task of round %d can start, because they wait for each other, such as task %s; cancel them, or remove the loop",
 		step.Round, live[0].ID)
 }

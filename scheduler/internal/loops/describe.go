@@ -125,6 +125,18 @@ func (s *Store) AwaitsWorkOutside(task *record.Task, tasks active.Tasks) bool {
 	})
 }
 
+// AwaitedOfLaterSuperstep returns a live task on which a task of a loop depends, and which runs in a
+// later superstep of that loop, or nil. A reply can be such a task, because it gets its superstep
+// only when its request ends.
+func (s *Step) AwaitedOfLaterSuperstep(task *record.Task, tasks active.Tasks) *record.Task {
+	for _, id := range task.Awaits() {
+		if other := tasks.Live(id); s.hasTask(other) && other.Link().Superstep > task.Link().Superstep {
+			return other
+		}
+	}
+	return nil
+}
+
 // DescribeBuffered returns the words that follow "waits for" in the description of a buffered
 // message.
 func (s *Store) DescribeBuffered(task *record.Task) string {
