@@ -133,8 +133,8 @@ func newSteeringWatch() *steeringWatch { return &steeringWatch{landed: map[strin
 
 func (w *steeringWatch) follow(h *history, e *event) {
 	x := h.s.StepInfo(modelID, nil)
-	if !w.hasLooked && x != nil && !x.Steerable {
-		w.fromRound = x.RunningRound
+	if !w.hasLooked && x != nil {
+		w.begin(h, x)
 	}
 	w.hasLooked = true
 	if !h.model.hasBegun || x == nil || x.Done < w.fromRound {
@@ -157,6 +157,20 @@ func (w *steeringWatch) follow(h *history, e *event) {
 	for _, effect := range e.effects {
 		if effect.Kind == TaskEnded && effect.Task.State == Succeeded {
 			w.checkChange(h, effect.Task, x)
+		}
+	}
+}
+
+// begin excuses what is under way when the watch first looks, after an upgrade or a restore. A
+// change can then have entered a failed round, or a loop can have overtaken it at a level below
+// since.WholeChanges.
+func (w *steeringWatch) begin(h *history, x *StepInfo) {
+	if !x.Steerable {
+		w.fromRound = x.RunningRound
+	}
+	for _, t := range h.live() {
+		if !t.Awaiting {
+			w.landed[changeOfTask(t)] = inAnyRound
 		}
 	}
 }
