@@ -1,6 +1,7 @@
 package scheduler_test
 
 import (
+	"slices"
 	"strings"
 
 	. "farm/scheduler/record"
@@ -8,7 +9,27 @@ import (
 
 // openLevel has all in which the open level differs from the level of the last release. A release
 // empties it.
-var openLevel = levelChange{}
+var openLevel = levelChange{intended: []intendedDifference{{
+	reason:     "a loop that starts or continues begins no round while a change of its group may be half done",
+	transcript: "wholechanges",
+	needs:      "run rounds, model loop, step in a loop, killed client, small portions, busy entry",
+	occurs:     mayOvertakeChange,
+}}}
+
+// mayOvertakeChange reports whether the part of a step waits outside the queues of a loop's group,
+// while that loop starts or continues, or while a later entry has yet to release tasks.
+func mayOvertakeChange(h *history, e *event) bool {
+	opened := ""
+	if c, opens := e.command.(*OpenStep); opens {
+		opened = c.ID
+	}
+	return slices.ContainsFunc(h.s.Loops(nil), func(x *StepInfo) bool {
+		isWaitingPart := func(t *Task) bool {
+			return t.Awaiting && t.IsPart() && !t.Link().InLoop && slices.Contains(x.Group, t.Namespace)
+		}
+		return x.State == Running && (x.ID == opened || h.isPortionDue()) && slices.ContainsFunc(h.live(), isWaitingPart)
+	})
+}
 
 // levelChange describes a level by comparison with the one before it.
 type levelChange struct {

@@ -21,6 +21,7 @@ var update = flag.Bool("update", false, "write the transcripts as the state make
 // writes the answers again, so that the diff shows the changes.
 //
 //	at SECONDS                          set the clock
+//	portions                            shrink each work budget to one task; "at" begins the next entry
 //	up WORKER [inc=N] [slots=N] [has=THING,THING]   add a worker, or a new incarnation of it
 //	       [cpus=N] [gib=N] [gpu=N] [ends=SECONDS] [held=ID/ATTEMPT,ID/ATTEMPT]
 //	order WORKER drain|use|stop
@@ -338,6 +339,8 @@ func (p *player) command() record.Command {
 		return &record.RemoveTask{ID: name}
 	case "level":
 		return &record.RaiseLevel{Level: uint64(f.number("to", record.NewestLevel))}
+	case "portions":
+		return &record.SetMemory{Bytes: MemoryForSmallWorkBudgets, Node: "n1"}
 	case "tick":
 		return &record.Tick{}
 	}

@@ -747,4 +747,9 @@ const (
 	LongChunks = 12
 )
 
-// The rules of level 13, which is open, follow in a block of their own. It has none yet.
+// The rules of level 13, which is open.
+const (
+	// WholeChanges is the level from which a loop that starts or continues begins no round while a
+	// change of its group may have reached only some members.
+	WholeChanges = 13
+)

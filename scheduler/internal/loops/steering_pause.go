@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // A loop pauses between two rounds for the other work that waits at its gate (see steering.go).
@@ -15,6 +16,13 @@ import (
 // messages of a step that have left the group or wait in farm.Wait, and for an outdated set. A set
 // is a task that sets a variable. It is outdated if the leader has planned it for an older version
 // of its namespace, and must plan it again.
+//
+// A running loop puts off its pause while a client is still submitting the parts of a step. A loop
+// that starts or continues must not do that, because its group has been open, and deferred tasks
+// enter in portions. Suppose that an earlier step has reached two of three members when the user
+// continues a stopped loop. The next round would then come before the third part. So from the level
+// WholeChanges on, such a loop waits until the incomplete step is complete or abandoned, and then
+// pauses.
 
 // loopPause describes the work for which a loop waits between two rounds. It is zero without a
 // pause.
@@ -40,12 +48,14 @@ const (
 // Counters.Order. hasPendingDependents means that a task has ended, and that a later entry has yet
 // to release some of the tasks that depend on it.
 func (g *GroupGate) BetweenRounds(loop *Step, order uint64, hasPendingDependents bool, at record.Moment) (continues bool, abandoned []*record.Task) {
-	g.beginSteering(loop, at.Level)
 	steering := &loop.steering
+	// A loop that has had no gate, or that already waits for its pause, does not put that pause off.
+	awaitsClients := at.Level >= since.WholeChanges && (steering.phase == unsteered || steering.phase == pausing)
+	g.beginSteering(loop, at.Level)
 	if steering.phase == unsteered {
 		return true, nil
 	}
-	// Without a lastOrder, the loop has only waited for pending dependents so far.
+	// Without a lastOrder, the loop has only waited for pending dependents or for clients so far.
 	if hasPauseBegun := steering.phase == pausing && steering.pause.lastOrder != 0; hasPauseBegun {
 		if g.pauseHasWork(loop, at.Now) {
 			return false, nil
@@ -69,8 +79,14 @@ func (g *GroupGate) BetweenRounds(loop *Step, order uint64, hasPendingDependents
 		for _, task := range work.abandoned {
 			g.steps.prepareCancellation(task, loop)
 		}
+		if awaitsClients {
+			steering.phase = pausing
+		}
 		g.steps.Changed(loop, at.Now)
 		return false, work.abandoned
+	case work.isIncomplete && awaitsClients:
+		steering.phase = pausing
+		return false, nil
 	case len(work.changes) == 0 || work.isIncomplete:
 		return true, nil
 	case hasPendingDependents: // some members can still lack their sets
