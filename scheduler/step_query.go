@@ -3,7 +3,6 @@ package scheduler
 import (
 	"cmp"
 	"fmt"
-	"slices"
 
 	"farm/scheduler/internal/active"
 	"farm/scheduler/internal/loops"
@@ -74,17 +73,7 @@ func (s *State) describeStandstill(step *loops.Step) string {
 	if len(live) == 0 {
 		return fmt.Sprintf(`round %d has no task, and does not end; "farm task remove %s" gives up the loop`, step.Round, step.ID)
 	}
-	if slices.ContainsFunc(live, func(t *record.Task) bool { return s.steps.AwaitsWorkOutside(t, s.tasks) }) {
-		return ""
-	}
-	for _, task := range live {
-		if later := step.AwaitedOfLaterSuperstep(task, s.tasks); later != nil {
-			return fmt.Sprintf("task %s depends on task %s, which runs in a later superstep and so waits for it; "+
-				"cancel the former, and let the latter submit its work", task.ID, later.ID)
-		}
-	}
-	return fmt.Sprintf("no task of round %d can start, because they wait for each other, such as task %s; cancel them, or remove the loop",
-		step.Round, live[0].ID)
+	return step.DescribeDeadlock(live, s.tasks)
 }
 
 // StepDetails is like StepInfo, but adds the failures, and for each member its part and what an

@@ -116,21 +116,51 @@ func (s *Store) DescribeSuperstepBlock(step *Step, blockedIn *active.BlockedTask
 		"if it needs them, cancel the waiting tasks, and move their work into the receiver", blocked[0].ID)
 }
 
-// AwaitsWorkOutside reports whether a task depends on a live task outside its step, whose end can
-// let it start.
-func (s *Store) AwaitsWorkOutside(task *record.Task, tasks active.Tasks) bool {
-	return slices.ContainsFunc(task.Options.After, func(id string) bool {
-		other := tasks.Live(id)
-		return other != nil && s.StepOf(other) != s.StepOf(task)
-	})
+// DescribeDeadlock describes a round none of whose live tasks can run. It returns "" if one of them
+// depends on work outside the loop, whose end can let it start.
+//
+// A dependency on a later superstep never ends. It arises with a reply, which gets its superstep
+// only when its request ends.
+func (s *Step) DescribeDeadlock(live []*record.Task, tasks active.Tasks) string {
+	isOutside := func(task *record.Task) bool { return !s.hasTask(task) }
+	seen := map[*record.Task]bool{}
+	for _, task := range live {
+		if s.findAwaited(task, isOutside, tasks, seen) != nil {
+			return ""
+		}
+	}
+	isLater := func(task *record.Task) bool { return task.Link().Superstep > s.Superstep }
+	clear(seen)
+	for _, task := range live {
+		if isLater(task) {
+			continue
+		}
+		if later := s.findAwaited(task, isLater, tasks, seen); later != nil {
+			return fmt.Sprintf("task %s depends on task %s, which runs in a later superstep and so waits for it; "+
+				"cancel the former, and let the latter submit its work", task.ID, later.ID)
+		}
+	}
+	return fmt.Sprintf("no task of round %d can start, because they wait for each other, such as task %s; cancel them, or remove the loop",
+		s.Round, live[0].ID)
 }
 
-// AwaitedOfLaterSuperstep returns a live task on which a task of a loop depends, and which runs in a
-// later superstep of that loop, or nil. A reply can be such a task, because it gets its superstep
-// only when its request ends.
-func (s *Step) AwaitedOfLaterSuperstep(task *record.Task, tasks active.Tasks) *record.Task {
-	for _, id := range task.Awaits() {
-		if other := tasks.Live(id); s.hasTask(other) && other.Link().Superstep > task.Link().Superstep {
+// findAwaited returns a selected live task for which a task of the loop waits, or nil. A task outside
+// the loop that only waits for other live tasks, such as a timer with a dependency, stands for those
+// tasks. The search skips the tasks in seen, and adds the tasks that it visits.
+func (s *Step) findAwaited(task *record.Task, selects func(*record.Task) bool, tasks active.Tasks, seen map[*record.Task]bool) *record.Task {
+	hasEnded := func(id string) bool { return tasks.Live(id) == nil }
+	for ids := task.Awaits(); len(ids) > 0; {
+		other := tasks.Live(active.TakeFirst(&ids))
+		if other == nil || seen[other] {
+			continue
+		}
+		seen[other] = true
+		further := other.Awaits()
+		onlyWaits := len(further) > 0 && !slices.ContainsFunc(further, hasEnded)
+		switch {
+		case onlyWaits && !s.hasTask(other):
+			ids = append(ids, further...)
+		case selects(other):
 			return other
 		}
 	}
