@@ -36,6 +36,8 @@ type message struct {
 	ended     int64  // when it has failed or was cancelled, or 0
 	stalledIn string // see followLoopFailure: the beginning of the origins in its loop, or empty
 	undo      string // the step whose undo has yet to restore the sender, or empty
+
+	mayPass []*message // see behindOtherLoops
 }
 
 func newMail() *mail { return &mail{parts: map[string]string{}, ahead: map[string][]*message{}} }
@@ -119,7 +121,7 @@ func (m *mail) followReport(h *history, c *Complete, effects []Effect) {
 	sender := effects[i].Task
 	for _, child := range c.Submits {
 		if t := h.s.Task(child.ID); isPlainMessage(t, sender) && len(child.Options.After) == 0 {
-			m.add(t, child, sender, c)
+			m.add(h, t, child, sender, c)
 		}
 	}
 	if c.Removes {
@@ -136,7 +138,7 @@ func isPlainMessage(t, sender *Task) bool {
 	return t.Namespace != "" && t.Job == "" && timer == ""
 }
 
-func (m *mail) add(t *Task, asked *Submit, sender *Task, report *Complete) {
+func (m *mail) add(h *history, t *Task, asked *Submit, sender *Task, report *Complete) {
 	if m.find(t.ID) >= 0 { // the report has repeated an ID
 		return
 	}
@@ -153,6 +155,7 @@ func (m *mail) add(t *Task, asked *Submit, sender *Task, report *Complete) {
 			k.mark = it.Key
 		}
 	}
+	k.mayPass = m.behindOtherLoops(h, k)
 	m.open = append(m.open, k)
 }
 
@@ -249,16 +252,11 @@ func (m *mail) followSuccess(h *history, t *Task) {
 		return
 	}
 	arrived := m.open[i]
-	hasPassedLoop := slices.ContainsFunc(m.unknownOfLoops(h, arrived.to), func(k *message) bool { return areOfTwoLoops(k, arrived) })
 	for _, k := range m.open[:i] {
 		if k.from != arrived.from || k.to != arrived.to {
 			continue
 		}
-		if areOfTwoLoops(k, arrived) {
-			hasPassedLoop = true
-			continue
-		}
-		if hasPassedLoop && !strings.Contains(k.origin, "/r") { // it can be waiting behind the other loop
+		if areOfTwoLoops(k, arrived) || slices.Contains(arrived.mayPass, k) {
 			continue
 		}
 		mustLead := k.inOrder && strings.HasPrefix(arrived.origin, k.stalledIn)
@@ -268,6 +266,24 @@ func (m *mail) followSuccess(h *history, t *Task) {
 	}
 	arrived.inOrder = false
 	m.open = slices.Delete(m.open, i, i+1)
+}
+
+// behindOtherLoops returns the messages outside all loops that can be waiting behind another loop
+// than that of a new message with their sender and receiver. The new message passes them together
+// with that loop, and stays ahead even if that loop's message is cancelled afterwards.
+func (m *mail) behindOtherLoops(h *history, sent *message) (list []*message) {
+	isOfOtherLoop := func(k *message) bool { return areOfTwoLoops(k, sent) }
+	isBehind := slices.ContainsFunc(m.unknownOfLoops(h, sent.to), isOfOtherLoop)
+	for _, k := range m.open {
+		if k.from != sent.from || k.to != sent.to {
+			continue
+		}
+		isBehind = isBehind || isOfOtherLoop(k)
+		if isBehind && !strings.Contains(k.origin, "/r") {
+			list = append(list, k)
+		}
+	}
+	return list
 }
 
 // areOfTwoLoops reports whether two messages belong to different loops, which do not wait for each
