@@ -32,11 +32,12 @@ type message struct {
 	step         string // the plain step whose part has sent it, or empty
 	mark         string // see sentMark; empty once somebody has given the message up
 
-	isRequest bool   // its sender hears of its cancellation
 	inOrder   bool   // it is live, and nothing of its own lets it leave its place
 	ended     int64  // when it has failed or was cancelled, or 0
 	stalledIn string // see followLoopFailure: the beginning of the origins in its loop, or empty
 	undo      string // the step whose undo has yet to restore the sender, or empty
+
+	mayPass []*message // see behindOtherLoops
 }
 
 func newMail() *mail { return &mail{parts: map[string]string{}, ahead: map[string][]*message{}} }
@@ -97,8 +98,6 @@ func (m *mail) followStep(h *history, c *ChangeStep) {
 	switch c.Change {
 	case SkipMessage:
 		m.giveUp(func(k *message) bool { return k.id == c.ID })
-	case StopStep, CutRound:
-		m.giveUp(func(k *message) bool { return k.isRequest && strings.HasPrefix(k.origin, c.ID+"/r") })
 	case RemoveStep:
 		m.giveUp(func(k *message) bool { return strings.HasPrefix(k.origin, c.ID+"/r") })
 	case UndoStep:
@@ -122,7 +121,7 @@ func (m *mail) followReport(h *history, c *Complete, effects []Effect) {
 	sender := effects[i].Task
 	for _, child := range c.Submits {
 		if t := h.s.Task(child.ID); isPlainMessage(t, sender) && len(child.Options.After) == 0 {
-			m.add(t, child, sender, c)
+			m.add(h, t, child, sender, c)
 		}
 	}
 	if c.Removes {
@@ -139,7 +138,7 @@ func isPlainMessage(t, sender *Task) bool {
 	return t.Namespace != "" && t.Job == "" && timer == ""
 }
 
-func (m *mail) add(t *Task, asked *Submit, sender *Task, report *Complete) {
+func (m *mail) add(h *history, t *Task, asked *Submit, sender *Task, report *Complete) {
 	if m.find(t.ID) >= 0 { // the report has repeated an ID
 		return
 	}
@@ -148,9 +147,6 @@ func (m *mail) add(t *Task, asked *Submit, sender *Task, report *Complete) {
 		k.origin = ""
 	}
 	k.inOrder = asked.Delay == 0 && asked.Options.At == 0 && asked.Options.Sharing == nil
-	k.isRequest = slices.ContainsFunc(report.Submits, func(c *Submit) bool {
-		return slices.Contains(report.Replies, c.ID) && slices.Contains(c.Options.After, t.ID)
-	})
 	if sender.Parent == "" {
 		k.step = m.parts[sender.ID]
 	}
@@ -159,6 +155,7 @@ func (m *mail) add(t *Task, asked *Submit, sender *Task, report *Complete) {
 			k.mark = it.Key
 		}
 	}
+	k.mayPass = m.behindOtherLoops(h, k)
 	m.open = append(m.open, k)
 }
 
@@ -206,7 +203,7 @@ func (m *mail) followEnd(h *history, t *Task) {
 	} else if i := m.find(t.ID); i >= 0 {
 		m.open[i].inOrder, m.open[i].ended = false, t.Finished
 		mayExpire := h.crowded || (t.Options != nil && t.Options.Keep != 0)
-		if t.State == Failed && mayExpire {
+		if (t.State == Failed && mayExpire) || isAnsweredByCut(h, t) {
 			m.open[i].mark = ""
 		}
 	}
@@ -214,6 +211,17 @@ func (m *mail) followEnd(h *history, t *Task) {
 	if t.State != Succeeded {
 		m.followLoopFailure(t)
 	}
+}
+
+// isAnsweredByCut reports whether a task is a request that a stopping loop has cancelled, and whose
+// reply tells that to the sender. A cut also cancels the requests that are sent while it lasts.
+func isAnsweredByCut(h *history, t *Task) bool {
+	loop, _, isOfLoop := strings.Cut(t.Origin(), "/r")
+	if !isOfLoop || t.State != Cancelled || !t.Binding().Replied {
+		return false
+	}
+	x := h.s.StepInfo(loop, nil)
+	return x != nil && x.Stopping
 }
 
 // followLoopFailure allows for the documented exception: after a failure, a loop takes its later
@@ -244,16 +252,11 @@ func (m *mail) followSuccess(h *history, t *Task) {
 		return
 	}
 	arrived := m.open[i]
-	hasPassedLoop := slices.ContainsFunc(m.unknownOfLoops(h, arrived.to), func(k *message) bool { return areOfTwoLoops(k, arrived) })
 	for _, k := range m.open[:i] {
 		if k.from != arrived.from || k.to != arrived.to {
 			continue
 		}
-		if areOfTwoLoops(k, arrived) {
-			hasPassedLoop = true
-			continue
-		}
-		if hasPassedLoop && !strings.Contains(k.origin, "/r") { // it can be waiting behind the other loop
+		if areOfTwoLoops(k, arrived) || slices.Contains(arrived.mayPass, k) {
 			continue
 		}
 		mustLead := k.inOrder && strings.HasPrefix(arrived.origin, k.stalledIn)
@@ -263,6 +266,24 @@ func (m *mail) followSuccess(h *history, t *Task) {
 	}
 	arrived.inOrder = false
 	m.open = slices.Delete(m.open, i, i+1)
+}
+
+// behindOtherLoops returns the messages outside all loops that can be waiting behind another loop
+// than that of a new message with their sender and receiver. The new message passes them together
+// with that loop, and stays ahead even if that loop's message is cancelled afterwards.
+func (m *mail) behindOtherLoops(h *history, sent *message) (list []*message) {
+	isOfOtherLoop := func(k *message) bool { return areOfTwoLoops(k, sent) }
+	isBehind := slices.ContainsFunc(m.unknownOfLoops(h, sent.to), isOfOtherLoop)
+	for _, k := range m.open {
+		if k.from != sent.from || k.to != sent.to {
+			continue
+		}
+		isBehind = isBehind || isOfOtherLoop(k)
+		if isBehind && !strings.Contains(k.origin, "/r") {
+			list = append(list, k)
+		}
+	}
+	return list
 }
 
 // areOfTwoLoops reports whether two messages belong to different loops, which do not wait for each
