@@ -340,15 +340,17 @@ func TestStuckDisk(t *testing.T) {
 
 // A small record beside a large one rewrites both, which takes longer.
 func TestCommitHasTimeForItsPages(t *testing.T) {
-	m := mustOpen(t, MachineOptions{Dir: t.TempDir(), FlushEvery: never, Fatal: func(error) {}})
+	fatal := make(chan error, 1)
+	m := mustOpen(t, MachineOptions{Dir: t.TempDir(), FlushEvery: never, Fatal: func(err error) { fatal <- err }})
 	defer m.Close()
 	m.ApplyBatch(command(1, submit("a", strings.Repeat("x", 128<<10))))
 	mustHash(t, m)
 	m.commitLimit = 0
 	m.hook = func(string) { <-m.reported }
 	m.ApplyBatch(command(2, submit("b", "")))
-	_, _, err := m.Hash(t.Context())
-	_, text, _ := strings.Cut(fmt.Sprint(err), "longer than ")
+	m.requestFlush() // the commit goes on after the report, so a wait for it could still succeed
+	err := <-fatal
+	_, text, _ := strings.Cut(err.Error(), "longer than ")
 	if limit, _ := time.ParseDuration(text); limit < time.Second/8 {
 		t.Errorf("%v, want a limit of a second for each MiB", err)
 	}
