@@ -25,7 +25,7 @@ GO_TESTS ?= $(shell $(GO) env GOROOT)/test
 # Modules that "make lint" checks.
 LINTED ?= . tools/dist examples/sweep tools/peers
 
-# All builds get the same flags, also those inside tests, so that they share their compiled packages. The compiler needs a third
+# All builds get the same flags, also those inside tests, so that they share their compiled packages. The compiler needs a quarter
 # less time if it seldom collects garbage, and writes no data for debuggers. Neither changes the machine code. With -trimpath,
 # the last release and the programs of tests share packages too. The user's own flags come last, and so overrule these.
 ifndef FARM_GOFLAGS
@@ -35,10 +35,10 @@ endif
 
 # The packages of "make test". Most tests take longer to build than to run, so the list is short.
 # Slow packages come first, so that none runs alone at the end.
-CORE := scheduler internal/worker replica internal/namespace/live replica/internal/consensus chaos fsm examples chaos/features replica/internal/sim tasks \
-  internal/value/codec internal/engine/vm internal/engine/yaegi internal/engine/cell internal/namespace scheduler/record scheduler/internal/...
+CORE := scheduler internal/worker replica chaos fsm examples tasks internal/value/codec internal/engine/vm
 # The other packages, again with the slow ones first.
-SLOW   := cmd/farm chaos/compat chaos/methods examples/accounts examples/tickets internal/worker/internal/program
+SLOW   := cmd/farm chaos/compat chaos/methods examples/accounts examples/tickets internal/namespace/live internal/worker/internal/program \
+  replica/internal/sim replica/internal/consensus
 OTHERS  = $(addprefix ./,$(SLOW)) $(filter-out $(shell $(GO) list $(addprefix ./,$(CORE))),$(shell $(GO) list ./...))
 # The tests of CORE that the gate runs. .ci/run leaves out those that "make test" has just passed.
 CORE_TESTS    ?= .
