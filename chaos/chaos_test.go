@@ -52,11 +52,13 @@ func buildAndRun(m *testing.M) int {
 }
 
 func TestKilledNodes(t *testing.T) {
+	tier.Sample(t)
 	runScenarios(t, sample(t, "nodes", "kill-node", "kill-leader"))
 }
 
 func TestSampleOfScenarios(t *testing.T) {
 	tier.Gate(t)
+	tier.Sample(t)
 	runScenarios(t,
 		sample(t, "workers", "kill-machine", "kill-machine-leader"),
 		sample(t, "files"),
@@ -66,16 +68,6 @@ func TestSampleOfScenarios(t *testing.T) {
 		sample(t, "loops"),
 		sample(t, "pipelines"),
 	)
-}
-
-func TestStoreIntervals(t *testing.T) {
-	tier.Nightly(t)
-	runScenarios(t, sample(t, "stretches"))
-}
-
-func TestPlannedEnds(t *testing.T) {
-	tier.Nightly(t)
-	runScenarios(t, sample(t, "ends"), sample(t, "restarts"))
 }
 
 func TestLoopsOfALargeGroup(t *testing.T) {

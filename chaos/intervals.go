@@ -122,13 +122,10 @@ func (s *storeIntervalRun) start(ctx context.Context, rounds int, every time.Dur
 func isAhead(l *tasks.Loop) bool { return l.RunningRound > l.Done+1 && !l.Storing }
 
 // survive injects a kill between two stores of the loop, and again during a store. It then stops
-// the loop. A short scenario has only one of the two kills.
+// the loop.
 func (s *storeIntervalRun) survive(ctx context.Context, kill faultFunc, r *rand.Rand) error {
 	moments := []func(context.Context) error{s.compareAhead, s.awaitStore}
 	shuffle(r, moments)
-	if s.harness.scenario.short {
-		moments = moments[:1]
-	}
 	for _, awaitMoment := range moments {
 		if err := awaitMoment(ctx); err != nil {
 			return err

@@ -22,7 +22,7 @@ type Scenario struct {
 	runsPrograms   bool     // the machines run programs and commands
 	deploys        bool     // the traffic calls deployed objects; needs runsPrograms
 	builds         bool     // a fault builds a program; needs runsPrograms
-	short          bool     // its jobs with files are small, and its store intervals meet fewer kills
+	short          bool     // its jobs are small
 	smallDisk      bool     // put one node's folder on a small file system
 	fixture        string   // name of an archive with the initial data
 	fromRelease    bool     // the nodes begin with the last release

@@ -70,20 +70,19 @@ func TestEffectsOfLoops(t *testing.T) {
 	startEffectFarm(t, localfarm.ClusterOptions{}).runPlans(t, []string{"methods", "vm", "yaegi"}, ways)
 }
 
-// runPlans begins a plan with each effect: in each superstep in the nightly tier, and in one
-// superstep in the gate, where the runners also divide the common effects among them.
+// runPlans begins a plan with each effect. The seed chooses its superstep, and divides the common
+// effects among the runners, so other seeds cover the other combinations.
 func (f *effectFarm) runPlans(t *testing.T, runners, ways []string) {
+	turn := int(seeds.Chosen() - 1)
 	for i, runner := range runners {
 		choices := effectsByRunner[runner]
 		for j, effect := range choices {
-			for superstep := range effectSupersteps {
-				isForOtherRunner := j < len(commonEffects) && j%len(runners) != i
-				if !tier.IsNightly && (isForOtherRunner || superstep != (i+j/len(runners))%effectSupersteps) {
-					continue
-				}
-				plan := generatePlan(rand.New(rand.NewPCG(seeds.Chosen(), uint64(1000*i+10*j+superstep))), effect, superstep, choices)
-				t.Run(fmt.Sprintf("%s/%s/wave%d", runner, effect, superstep), func(t *testing.T) { f.compareWays(t, runner, plan, ways) })
+			if j < len(commonEffects) && (j+turn)%len(runners) != i {
+				continue
 			}
+			superstep := (i + (j+turn)/len(runners)) % effectSupersteps
+			plan := generatePlan(rand.New(rand.NewPCG(seeds.Chosen(), uint64(1000*i+10*j+superstep))), effect, superstep, choices)
+			t.Run(fmt.Sprintf("%s/%s/wave%d", runner, effect, superstep), func(t *testing.T) { f.compareWays(t, runner, plan, ways) })
 		}
 	}
 }
@@ -380,7 +379,8 @@ func (l *effectLoop) wantFailure(r commandResult, failure modelFailure) string {
 	}
 	canWait := l.model.plan.hasAny("wait", "channel") || l.model.plan.hasAny(importEffects...)
 	keepsCheckpoints := l.model.plan.hasAny("checkpoint", "load-checkpoint") && !slices.Contains(l.flags, "--store-every")
-	mayBeOrdinary := !l.holdsRounds || canWait || keepsCheckpoints || l.model.plan.hasEffectUpTo(failure.place)
+	hasRetried := l.model.plan.has(needsRetries) // a retry runs in an ordinary round
+	mayBeOrdinary := !l.holdsRounds || canWait || keepsCheckpoints || hasRetried || l.model.plan.hasEffectUpTo(failure.place)
 	for me, hash := range l.variable("Hash") {
 		permitted := failure.hashes[me]
 		if !mayBeOrdinary {

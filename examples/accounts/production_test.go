@@ -38,6 +38,7 @@ type production struct {
 
 func TestSmallBank(t *testing.T) {
 	tier.Gate(t)
+	tier.Sample(t)
 	site.WithClock(t, func() { runProduction(t, 60, 4) })
 }
 

@@ -41,6 +41,7 @@ type sale struct {
 
 func TestSmallSale(t *testing.T) {
 	tier.Gate(t)
+	tier.Sample(t)
 	site.WithClock(t, func() { runSale(t, 2, 20, 3) })
 }
 

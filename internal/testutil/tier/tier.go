@@ -29,6 +29,14 @@ func Nightly(t testing.TB) {
 	}
 }
 
+// Sample skips a test in the nightly tier, which has a larger form of the same test.
+func Sample(t testing.TB) {
+	t.Helper()
+	if IsNightly {
+		t.Skip("a sample of a nightly test: run it without -tags slow")
+	}
+}
+
 // NoRace skips a test under the race detector, which would falsify it or make it too slow.
 func NoRace(t testing.TB, reason string) {
 	t.Helper()
