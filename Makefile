@@ -37,7 +37,7 @@ endif
 # Slow packages come first, so that none runs alone at the end.
 CORE := scheduler internal/worker replica chaos fsm examples tasks internal/value/codec internal/engine/vm
 # The other packages, again with the slow ones first.
-SLOW   := cmd/farm chaos/compat chaos/methods examples/accounts examples/tickets internal/namespace/live internal/worker/internal/program \
+SLOW   := cmd/farm chaos/year chaos/compat chaos/mutations chaos/compat/oracle chaos/methods examples/accounts examples/tickets internal/namespace/live internal/worker/internal/program \
   replica/internal/sim replica/internal/consensus
 OTHERS  = $(addprefix ./,$(SLOW)) $(filter-out $(shell $(GO) list $(addprefix ./,$(CORE))),$(shell $(GO) list ./...))
 # The tests of CORE that the gate runs. .ci/run leaves out those that "make test" has just passed.
@@ -101,12 +101,11 @@ test: command ## run the short tests of the core, and kill real nodes
 check: ## run the gate: lint, generated files, all tests but the nightly ones, and the race detector
 	$(MAKE) -k check-generate check-code
 
-# Some nightly tests start hundreds of workers or fill the memory, so one package runs at a time.
-nightly: ## run the rest for some hours, with a new seed; SEED=N repeats it
+nightly: ## run the large tests too, with a new seed; SEED=N repeats it
 	@seed=$(SEED); [ "$$seed" != 0 ] || seed=$$(($$(od -An -N3 -tu4 /dev/urandom) + 2)); \
 	  echo "To repeat this run: make nightly SEED=$$seed"; \
 	  RAPID_SEED=$$seed $(MAKE) -k test-all test-race test-engines test-packages \
-	    TAGS='-tags slow' ALL='-p 1 -timeout 4h' RACED='$(RACED_NIGHTLY)'
+	    ALL='-p 2 -tags slow -timeout 3h' RACED='$(RACED_NIGHTLY)'
 
 lint: ## check farm's own rules and the types for macOS and Windows, and run golangci-lint with vet and gofmt
 	$(GO) run ./tools/lint
@@ -166,10 +165,10 @@ ALL ?= -p 2
 test-all: test-core test-others test-portable
 
 test-core: command programs
-	@$(GOTEST) $(TAGS) $(ALL) -run '$(value CORE_TESTS)' $(CORE_PACKAGES)
+	@$(GOTEST) $(ALL) -run '$(value CORE_TESTS)' $(CORE_PACKAGES)
 
 test-others: command programs
-	@$(GOTEST) $(TAGS) $(ALL) $(OTHERS)
+	@$(GOTEST) $(ALL) $(OTHERS)
 
 test-portable:
 	$(GOTEST) -tags portable -run '^TestPlain' ./internal/sandbox
@@ -177,7 +176,7 @@ test-portable:
 # By default, each process under the race detector sleeps for a second before it exits.
 test-race: export GORACE = atexit_sleep_ms=0
 test-race:
-	$(GOTEST) $(TAGS) -race $(QUICK) $(RACE)
+	$(GOTEST) -race $(QUICK) $(RACE)
 	$(GOTEST) -race $(QUICK) -run '^Test($(NODES))$$' ./replica
 
 # Go's own test programs run as cells, and the vm runs with checked pointers and with freed memory overwritten.

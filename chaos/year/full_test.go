@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"farm/internal/testutil/seeds"
 	"farm/internal/testutil/tier"
 	"farm/tasks"
 )
@@ -37,29 +38,28 @@ var (
 
 // TestFullFarm fills the memory budget with one backlog, and then changes all of its tasks at once,
 // three times. No node may die, and the other users of the farm must get the results of their
-// model.
+// model. Each size takes minutes, so the seed chooses one.
 func TestFullFarm(t *testing.T) {
 	tier.Nightly(t)
-	for _, c := range []struct{ memory, percent int }{{nodeMemory, 100}, {nodeMemory, 125}, {leastNodeMemory, 125}} {
-		t.Run(fmt.Sprintf("%dMiB-%d", c.memory>>20, c.percent), func(t *testing.T) {
-			f := startFarm(t, c.memory, "--slots", "1")
-			b := &backlog{farm: f, others: startBystanders(f), peaks: watchPeaks(f)}
-			b.live("filling", func() { b.fill(c.percent) })
-			b.live("restart", b.restartAll)
-			b.live("common start time", b.awaitStart)
-			b.live("outage", b.failEachMail)
-			b.live("common deadline with a restart", func() {
-				b.awaitFailed(b.mails / 2)
-				b.restartAll()
-				b.awaitFailed(b.mails)
-			})
-			b.others.compareSchedule()
-			if failed := int(b.status().Tasks.Failed); failed != b.mails {
-				t.Errorf("%d tasks have failed, want the %d mails", failed, b.mails)
-			}
-			b.awaitEqualNodes()
-		})
+	sizes := []struct{ memory, percent int }{{nodeMemory, 100}, {nodeMemory, 125}, {leastNodeMemory, 125}}
+	c := sizes[seeds.Chosen()%uint64(len(sizes))]
+	t.Logf("nodes with %d MiB, filled to %d%%", c.memory>>20, c.percent)
+	f := startFarm(t, c.memory, "--slots", "1")
+	b := &backlog{farm: f, others: startBystanders(f), peaks: watchPeaks(f)}
+	b.live("filling", func() { b.fill(c.percent) })
+	b.live("restart", b.restartAll)
+	b.live("common start time", b.awaitStart)
+	b.live("outage", b.failEachMail)
+	b.live("common deadline with a restart", func() {
+		b.awaitFailed(b.mails / 2)
+		b.restartAll()
+		b.awaitFailed(b.mails)
+	})
+	b.others.compareSchedule()
+	if failed := int(b.status().Tasks.Failed); failed != b.mails {
+		t.Errorf("%d tasks have failed, want the %d mails", failed, b.mails)
 	}
+	b.awaitEqualNodes()
 }
 
 // backlog drives the mails through their incidents.
