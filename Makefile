@@ -39,9 +39,9 @@ CORE := scheduler internal/worker replica chaos fsm examples tasks internal/valu
 # The other packages, again with the slow ones first.
 SLOW   := cmd/farm chaos/year chaos/compat chaos/mutations chaos/compat/oracle chaos/methods examples/accounts examples/tickets internal/namespace/live internal/worker/internal/program \
   replica/internal/sim replica/internal/consensus
-OTHERS  = $(addprefix ./,$(SLOW)) $(filter-out $(shell $(GO) list $(addprefix ./,$(CORE))),$(shell $(GO) list ./...))
-# The tests of CORE that the gate runs. .ci/run leaves out those that "make test" has just passed.
-CORE_TESTS    ?= .
+OTHERS  = $(addprefix ./,$(SLOW)) $(filter-out $(shell $(GO) list $(addprefix ./,$(CORE))),$(shell $(GO) list -e ./...))
+# These select the tests of CORE that the gate runs. .ci/run leaves out those that "make test" has just passed.
+CORE_TESTS    ?=
 CORE_PACKAGES ?= $(addprefix ./,$(CORE))
 
 # The race detector is slow, so it checks only the packages in these folders that start goroutines.
@@ -165,7 +165,7 @@ ALL ?= -p 2
 test-all: test-core test-others test-portable
 
 test-core: command programs
-	@$(GOTEST) $(ALL) -run '$(value CORE_TESTS)' $(CORE_PACKAGES)
+	@$(GOTEST) $(ALL) $(if $(value CORE_TESTS),-run '$(value CORE_TESTS)') $(CORE_PACKAGES)
 
 test-others: command programs
 	@$(GOTEST) $(ALL) $(OTHERS)

@@ -25,7 +25,8 @@ type outcomesByPhase map[phase]string
 
 // worksOfTheOpenLevel has an entry for each rule that the last release lacks, and for work that
 // must stay the same. TestRollingUpgrade runs each entry in each phase. A new release removes the
-// entries whose outcomes differ.
+// entries whose outcomes differ. A rule that only decides a race between two log entries has no
+// outcome that a client could provoke, so it has only a transcript in the scheduler.
 var worksOfTheOpenLevel = []changedWork{
 	{
 		what: "the sum of a loop with --store-every", begin: beginSumWithIntervals, finish: finishSumWithIntervals,

@@ -39,7 +39,6 @@ func helpText(t *testing.T, width int, line string) string {
 
 // TestHelp shows the layout of each kind of page. TestReference has the texts of all commands.
 func TestHelp(t *testing.T) {
-	tier.Nightly(t)
 	for _, name := range []string{"farm", "farm map", "farm run", "farm job", "farm worker"} {
 		file := filepath.Join("help", strings.ReplaceAll(name, " ", "-"))
 		golden(t, file+".txt", helpText(t, 0, name+" --help"))

@@ -749,7 +749,7 @@ const (
 
 // The rules of level 13, which is open.
 const (
-	// WholeChanges is the level from which a loop that starts or continues begins no round while a
-	// change of its group may have reached only some members.
+	// WholeChanges is the level from which a loop that starts or continues lets the tasks that are
+	// deferred at its gate run before its next round, even if it must first wait for a client.
 	WholeChanges = 13
 )

@@ -1,5 +1,5 @@
 // Package tier lets a test state when it runs. There are three tiers, and each contains the one
-// before it:
+// before it, except for the tests that begin with tier.Sample(t):
 //
 //	make test      go test -short      the quick tests of the core
 //	make check     go test             also the tests that begin with tier.Gate(t)

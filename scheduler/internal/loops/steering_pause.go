@@ -17,12 +17,12 @@ import (
 // is a task that sets a variable. It is outdated if the leader has planned it for an older version
 // of its namespace, and must plan it again.
 //
-// A running loop puts off its pause while a client is still submitting the parts of a step. A loop
-// that starts or continues must not do that, because its group has been open, and deferred tasks
-// enter in portions. Suppose that an earlier step has reached two of three members when the user
-// continues a stopped loop. The next round would then come before the third part. So from the level
-// WholeChanges on, such a loop waits until the incomplete step is complete or abandoned, and then
-// pauses.
+// A running loop usually puts off its pause while a client is still submitting the parts of a step.
+// A loop that starts or continues must not do that, because its group has been open, and deferred
+// tasks enter in portions. Suppose that an earlier step has reached two of three members when the
+// user continues a stopped loop. The next round would then come before the third part. So from the
+// level WholeChanges on, such a loop waits until the incomplete step is complete or abandoned, and
+// then pauses.
 
 // loopPause describes the work for which a loop waits between two rounds. It is zero without a
 // pause.
