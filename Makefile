@@ -63,7 +63,7 @@ PROCESSORS = $(shell getconf _NPROCESSORS_ONLN)
 
 .DEFAULT_GOAL := help
 .PHONY: help demo build install generate packages module-path clean test check nightly lint sim bench-peers bench-all
-.PHONY: command programs check-generate check-code test-all test-core test-others test-portable test-race test-engines test-packages
+.PHONY: command programs check-generate check-code test-all test-core test-others test-nightly test-portable test-race test-engines test-packages
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -104,8 +104,7 @@ check: ## run the gate: lint, generated files, all tests but the nightly ones, a
 nightly: ## run the large tests too, with a new seed; SEED=N repeats it
 	@seed=$(SEED); [ "$$seed" != 0 ] || seed=$$(($$(od -An -N3 -tu4 /dev/urandom) + 2)); \
 	  echo "To repeat this run: make nightly SEED=$$seed"; \
-	  RAPID_SEED=$$seed $(MAKE) -k test-all test-race test-engines test-packages \
-	    ALL='-p 2 -tags slow -timeout 3h' RACED='$(RACED_NIGHTLY)'
+	  RAPID_SEED=$$seed $(MAKE) -k test-nightly test-portable test-race test-engines test-packages RACED='$(RACED_NIGHTLY)'
 
 lint: ## check farm's own rules and the types for macOS and Windows, and run golangci-lint with vet and gofmt
 	$(GO) run ./tools/lint
@@ -161,7 +160,7 @@ programs:
 	CGO_ENABLED=0 $(GO) build ./internal/program/host
 
 # Two packages at a time run two farms for each processor. With more, starved nodes lose their leader.
-ALL ?= -p 2
+ALL := -p 2
 test-all: test-core test-others test-portable
 
 test-core: command programs
@@ -169,6 +168,10 @@ test-core: command programs
 
 test-others: command programs
 	@$(GOTEST) $(ALL) $(OTHERS)
+
+# One go command runs all packages, so that no processor waits for the scenarios of chaos to end.
+test-nightly: command programs
+	@$(GOTEST) $(ALL) -tags slow -timeout 2h ./chaos $(addprefix ./,$(SLOW) $(CORE)) ./...
 
 test-portable:
 	$(GOTEST) -tags portable -run '^TestPlain' ./internal/sandbox

@@ -108,7 +108,7 @@ func (r *run) checkNoProblems() {
 }
 
 func (r *run) liveUsualIncident() (checked []string) {
-	return r.endIncident(r.beginIncident(r.size.usual))
+	return r.endIncident(r.beginIncident(usualIncident))
 }
 
 // liveWorstIncident lives through an incident that must not fill the memory. A node misses it, and
@@ -117,8 +117,8 @@ func (r *run) liveWorstIncident() (checked []string) {
 	away := r.follower()
 	r.must(r.nodes.Kill(away))
 	segments := r.logSegments(away)
-	ids := r.beginIncident(r.size.worst)
-	limits := sameLimits(troubledLimits(r.size.worst))
+	ids := r.beginIncident(worstIncident)
+	limits := sameLimits(troubledLimits(worstIncident))
 	delete(limits, away)
 	r.awaitUsage("in the worst trouble", limits)
 	r.awaitRemoved(segments) // a leader holds the entries for a silent follower for some seconds
@@ -168,7 +168,7 @@ func (r *run) pauseAudits() {
 		case <-r.life.Done():
 		}
 	}))
-	audits := numbered(audit, r.size.customers)
+	audits := numbered(audit, customers)
 	r.submit(audits[:1])
 	select {
 	case <-hasRead:

@@ -27,7 +27,7 @@ type usage struct {
 // calmLimits apply to a node without large tasks. Its heap has 32 for the buffers of proposals, 16
 // for the buffer of the log, and 16 for the recent attempts. Its disk has 80 for the entries of the
 // log, 32 for the unused parts of their segments, and 48 for the free pages of the state file. The
-// rest is for the node itself and for garbage. After the worst incident of the full year, a leader
+// rest is for the node itself and for garbage. After an incident of 20,000 parcels, a leader
 // has about 90 of live heap and 230 resident.
 var calmLimits = usage{resident: 320, heap: 112, disk: 192}
 

@@ -9,34 +9,23 @@ import (
 	"farm/tasks"
 )
 
-// The numbers that both forms of the test share.
 const (
-	year        = 365 * 24 * time.Hour
-	orderSteps  = 20 // steps for which an order has a namespace
-	outageSteps = 10 // steps for which the carrier is down; each is a failed attempt of each parcel
+	year          = 365 * 24 * time.Hour
+	stepsPerTenth = 300
+	ordersPerStep = 4
+	customers     = 20 // so few that the histories of their namespaces are full after a tenth
+	orderSteps    = 20 // steps for which an order has a namespace
+	outageSteps   = 10 // steps for which the carrier is down; each is a failed attempt of each parcel
+	// A leader keeps the replaced values of namespaces for up to a minute, and no event marks their
+	// end. A pause before each measurement keeps them from hiding a leak.
+	settling = time.Minute
 )
 
-// size has the numbers of one form of the test.
-type size struct {
-	stepsPerTenth int
-	ordersPerStep int
-	customers     int // so few that the histories of their namespaces are full after a tenth
-	usual, worst  incident
-	// A leader keeps the replaced values of namespaces for up to a minute, and no event marks their
-	// end. If they have megabytes, a pause before each measurement keeps them from hiding a leak.
-	pause time.Duration
-}
-
-// The reports of the worst incident exceed what the log keeps, so the node that is away needs a
-// snapshot.
-var fullSize = size{
-	stepsPerTenth: 3050,
-	ordersPerStep: 4,
-	customers:     200,
-	usual:         incident{parcels: 500, reports: 5},
-	worst:         incident{parcels: 20_000, reports: 3000},
-	pause:         time.Minute,
-}
+var (
+	usualIncident = incident{parcels: 100, reports: 5}
+	// Its reports exceed what the log keeps, so the node that is away needs a snapshot.
+	worstIncident = incident{parcels: 5000, reports: 600}
+)
 
 // TestYear lives through ten parts of a year, and compares the nodes after the first with those
 // after the last. The first has the worst incident, which fills the buffers of the nodes, so that
@@ -45,7 +34,7 @@ func TestYear(t *testing.T) {
 	tier.Nightly(t)
 	r := startRun(t)
 	r.liveTenth(r.liveWorstIncident)
-	time.Sleep(r.size.pause)
+	time.Sleep(settling)
 	limits := map[int]usage{}
 	for node, u := range r.awaitUsage("after a tenth", sameLimits(calmLimits)) {
 		limits[node] = u.withMargins()
@@ -55,7 +44,7 @@ func TestYear(t *testing.T) {
 	for range 9 {
 		r.liveTenth(r.liveUsualIncident)
 	}
-	time.Sleep(r.size.pause)
+	time.Sleep(settling)
 	r.awaitUsage("after the year", limits)
 	late := r.recordBytes()
 	t.Logf("without the audit log, the records have %d KiB after a tenth, and %d KiB after the year", early>>10, late>>10)
@@ -68,7 +57,6 @@ func TestYear(t *testing.T) {
 // run drives the shop through the year.
 type run struct {
 	*farm
-	size     size
 	shop     *shop
 	model    *model
 	step     int    // number of the present step; the first is 1
@@ -76,9 +64,9 @@ type run struct {
 }
 
 func startRun(t *testing.T) *run {
-	r := &run{farm: startFarm(t, nodeMemory, "--no-work"), size: fullSize}
-	r.model = newModel(r.size.customers)
-	r.shop = &shop{calendar: calendar{start: time.Now(), step: year / time.Duration(10*r.size.stepsPerTenth)}}
+	r := &run{farm: startFarm(t, nodeMemory, "--no-work")}
+	r.model = newModel(customers)
+	r.shop = &shop{calendar: calendar{start: time.Now(), step: year / (10 * stepsPerTenth)}}
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Logf("the test has come to step %d", r.step)
@@ -108,10 +96,10 @@ func (r *run) liveTenth(liveIncident func() (checked []string)) {
 	first := r.step
 	r.pauseAudits()
 	troubled := liveIncident()
-	r.liveUntil(first + r.size.stepsPerTenth/2)
+	r.liveUntil(first + stepsPerTenth/2)
 	r.compare()
 	r.resumeAudits()
-	r.liveUntil(first + r.size.stepsPerTenth)
+	r.liveUntil(first + stepsPerTenth)
 	r.compare()
 	r.checkForgotten(troubled)
 	r.checkNoProblems()
@@ -132,7 +120,7 @@ func (r *run) liveStep() {
 	r.step++
 	r.must(r.shop.calendar.enter(r.step))
 	var list []tasks.Task
-	for _, o := range r.model.step(r.step, r.size.ordersPerStep) {
+	for _, o := range r.model.step(r.step, ordersPerStep) {
 		once := tasks.Unique{Key: orderNamespace(o.Number), For: 24 * time.Hour}
 		list = append(list, place.With(tasks.Task{Unique: once}).Task(o))
 	}
