@@ -168,6 +168,22 @@ func editInCells(t *testing.T, engine string, seed uint64) bool {
 	return true
 }
 
+// Point is in the variable's own type, and also inside a type that only an interface holds.
+func TestEditReachesATypeInsideAHeldOne(t *testing.T) {
+	const want = `"1 2 3 4"`
+	for _, edit := range []string{"type Point struct{ Y, X int }", "type Point struct{ X, Z, Y int }"} {
+		l := newOn(t, ns.EngineVM, LoadOptions{})
+		t.Cleanup(l.Close)
+		mustRun(t, l, "type Point struct{ X, Y int }\ntype Click struct{ At Point }\n"+
+			"var s = struct{ Home Point; Events []any }{Point{1, 2}, []any{Click{Point{3, 4}}}}")
+		mustRun(t, l, edit)
+		r, err := run(t, l, "import \"fmt\"\nfmt.Sprint(s.Home.X, s.Home.Y, s.Events[0].(Click).At.X, s.Events[0].(Click).At.Y)")
+		if err != nil || string(r.JSON) != want {
+			t.Errorf("after %s: %s, %v, want %s", edit, r.JSON, err, want)
+		}
+	}
+}
+
 func TestYaegiRefusesToLeaveValuesWithAnOldForm(t *testing.T) {
 	const paid = "type Paid struct{ cents int }\n"
 	for edit, refused := range map[string]bool{

@@ -31,7 +31,9 @@ func (d *decoder) dynamicTypes(static *TypeTable) {
 	for i := range n {
 		d.plans = append(d.plans, maker.plan(maker.first+i, 0))
 	}
-	if matchesTable(static, d.plans[maker.first:], stored) {
+	// The table mentions the types of the roots only by their numbers. If one of them has changed,
+	// a type that contains it needs the plan for its old form, although the table matches.
+	if !d.typesChanged && matchesTable(static, d.plans[maker.first:], stored) {
 		return
 	}
 	// A type may have changed since the value was encoded.
