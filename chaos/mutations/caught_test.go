@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/testutil/seeds"
 	"farm/internal/testutil/tier"
 )
 
@@ -33,6 +34,7 @@ func TestMutationsAreCaught(t *testing.T) {
 	faultless := build(t, simulator, nil)
 	for i, m := range all {
 		t.Run(m.name, func(t *testing.T) {
+			seeds.TakeTurns(t, i, 3)
 			t.Parallel()
 			t.Log("fault:", m.fault)
 			flags := []string{"-overlay=" + overlay, faults.LinkerFlag(i)}

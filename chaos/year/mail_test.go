@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"farm/internal/testutil/seeds"
 	"farm/internal/testutil/tier"
 	"farm/tasks"
 )
@@ -25,6 +26,7 @@ import (
 // send mails. All other work must go on without a refusal.
 func TestDeadMailWorker(t *testing.T) {
 	tier.Nightly(t)
+	seeds.TakeTurns(t, 1, 3)
 	const accounts, mailsPerDeposit = 50_000, 500
 	// The loop keeps four slots, and the large deposits use four. With the ninth, other work waits
 	// only for memory.

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/testutil/seeds"
 	"farm/internal/testutil/tier"
 	"farm/tasks"
 )
@@ -32,6 +33,7 @@ var (
 // later growth is a leak. After it no node restarts, because that would hide a leak.
 func TestYear(t *testing.T) {
 	tier.Nightly(t)
+	seeds.TakeTurns(t, 2, 3)
 	r := startRun(t)
 	r.liveTenth(r.liveWorstIncident)
 	time.Sleep(settling)

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"farm/internal/base/clock"
+	"farm/internal/testutil/seeds"
 	"farm/internal/testutil/tier"
 	"farm/localfarm"
 	"farm/tasks"
@@ -234,7 +235,11 @@ func TestScriptSurvivesEachInterruption(t *testing.T) {
 	t.Parallel()
 	f := newRestartFarm(t)
 	f.restartAtOnceAndLater(func(prefix string, then func(restartCase)) {
-		for _, signal := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGKILL} {
+		signals := []syscall.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGKILL}
+		for i, signal := range signals {
+			if !seeds.IsTurnOf(i, len(signals)) {
+				continue
+			}
 			for line := range f.script("").commands {
 				s := f.script(fmt.Sprintf("%s%d-%d", prefix, signal, line))
 				s.interrupt(line, signal, func() {

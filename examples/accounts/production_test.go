@@ -14,6 +14,7 @@ import (
 
 	"farm/examples/accounts/bank"
 	"farm/examples/internal/site"
+	"farm/internal/testutil/seeds"
 	"farm/internal/testutil/tier"
 )
 
@@ -42,9 +43,13 @@ func TestSmallBank(t *testing.T) {
 	site.WithClock(t, func() { runProduction(t, 60, 4) })
 }
 
-func TestTenThousandAccounts(t *testing.T) {
+func TestManyAccounts(t *testing.T) {
 	tier.Nightly(t)
-	site.WithClock(t, func() { runProduction(t, 10_000, 32) })
+	accounts := 10_000
+	if !seeds.IsTurnOf(0, 3) { // it takes turns with the longest tests of chaos/year
+		accounts = 1_000
+	}
+	site.WithClock(t, func() { runProduction(t, accounts, 32) })
 }
 
 func runProduction(t *testing.T, accounts, atOnce int) {

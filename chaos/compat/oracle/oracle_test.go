@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/testutil/seeds"
 	"farm/internal/testutil/tier"
 )
 
@@ -44,9 +45,10 @@ func TestReleases(t *testing.T) {
 		found := compareFlags(flagsOf(t, lab.release), flagsOf(t, lab.current))
 		lab.judge(t, flagsCase, map[string][]difference{lab.release.name: found}, accepted)
 	})
-	for _, name := range slices.Sorted(maps.Keys(cases)) {
+	for i, name := range slices.Sorted(maps.Keys(cases)) {
 		t.Run(name, func(t *testing.T) {
 			tier.Nightly(t)
+			seeds.TakeTurns(t, i, 3)
 			t.Parallel()
 			lab.testCase(t, name, cases[name], accepted)
 		})

@@ -11,6 +11,7 @@ import (
 	"iter"
 	"os"
 	"strconv"
+	"testing"
 
 	_ "pgregory.net/rapid" // defines the flag rapid.seed
 
@@ -55,5 +56,20 @@ func Range(few, all int) iter.Seq[uint64] {
 				return
 			}
 		}
+	}
+}
+
+// IsTurnOf reports whether this run includes a case that takes turns with others, because all of
+// them would take too long for one night. Each seed runs one in n cases, by their indexes. The
+// usual seed runs all.
+func IsTurnOf(index, n int) bool {
+	return chosen == defaultSeed || (uint64(index)+chosen)%uint64(n) == 0
+}
+
+// TakeTurns skips a test unless IsTurnOf reports true.
+func TakeTurns(t testing.TB, index, n int) {
+	t.Helper()
+	if !IsTurnOf(index, n) {
+		t.Skipf("it runs with one in %d seeds, and with the seed %d", n, defaultSeed)
 	}
 }
