@@ -79,6 +79,10 @@ func (b bookings) follow(h *history, e *event) {
 				b.add(h, child)
 			}
 		}
+	case *RemoveTask: // its ID can return before the clock has moved
+		if e.result.Code == OK {
+			delete(b, c.ID)
+		}
 	}
 	for _, x := range e.effects {
 		waitsOnHomeWorker := x.Kind == Assigned && WaitsForItsHomeWorker(h.s, x.Task) // that worker starts it when it has the resources
