@@ -44,7 +44,7 @@ func (l *link) unlinkWorker() { l.worker.whenRunning(func() { l.worker.unlink(l)
 func (l *link) Push(i *api.Instruction) {
 	l.unsent = append(l.unsent, i)
 	delete(l.started, i.GetAssign().GetTask()) // an earlier task can have had the same ID
-	if i.GetPiece() != nil { // a message of a loop's fast path
+	if i.GetPiece() != nil {                   // a message of a loop's fast path
 		l.mayBreakSuperstep()
 	}
 }
