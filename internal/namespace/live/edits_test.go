@@ -184,6 +184,17 @@ func TestEditReachesATypeInsideAHeldOne(t *testing.T) {
 	}
 }
 
+func TestEditLeavesOtherHeldTypesAlone(t *testing.T) {
+	l := newOn(t, ns.EngineVM, LoadOptions{})
+	t.Cleanup(l.Close)
+	mustRun(t, l, "type Point struct{ X, Y int }\ntype Click struct{ N int; F func(x int) int }\n"+
+		"var s = struct{ Home Point; Events []any }{Point{1, 2}, []any{Click{N: 3}}}")
+	mustRun(t, l, "type Point struct{ Y, X int }")
+	if r, err := run(t, l, "s.Events[0].(Click).N"); err != nil || string(r.JSON) != "3" {
+		t.Errorf("got %s, %v", r.JSON, err)
+	}
+}
+
 func TestYaegiRefusesToLeaveValuesWithAnOldForm(t *testing.T) {
 	const paid = "type Paid struct{ cents int }\n"
 	for edit, refused := range map[string]bool{

@@ -33,7 +33,8 @@ func (d *decoder) dynamicTypes(static *TypeTable) {
 	}
 	// The table mentions the types of the roots only by their numbers. If one of them has changed,
 	// a type that contains it needs the plan for its old form, although the table matches.
-	if !d.typesChanged && matchesTable(static, d.plans[maker.first:], stored) {
+	needsOldForms := d.typesChanged && containChanged(static, d.plans[maker.first:])
+	if !needsOldForms && matchesTable(static, d.plans[maker.first:], stored) {
 		return
 	}
 	// A type may have changed since the value was encoded.
@@ -51,6 +52,27 @@ func (d *decoder) dynamicTypes(static *TypeTable) {
 	if !matchesTable(static, d.plans[maker.first:], stored) {
 		d.Fail("a type in an interface has another declaration")
 	}
+}
+
+// containChanged reports whether the given types contain one that the static table describes in
+// another form.
+func containChanged(static *TypeTable, list []*Plan) bool {
+	seen := map[*Plan]bool{nil: true}
+	for list = slices.Clone(list); len(list) > 0; list = list[1:] {
+		pl := list[0]
+		if seen[pl] {
+			continue
+		}
+		seen[pl] = true
+		if i, isStatic := static.Lookup(pl); isStatic && !bytes.Equal(static.appendType(nil, static.Plans[i]), static.appendType(nil, pl)) {
+			return true
+		}
+		list = append(list, pl.Key, pl.Elem)
+		for _, f := range pl.Fields {
+			list = append(list, f.Plan)
+		}
+	}
+	return false
 }
 
 // matchesTable reports whether data is the encoded table of the given types, after the static
