@@ -109,12 +109,12 @@ func TestMapOfHandlers(t *testing.T) {
 		rnd, ctx, id := rand.New(rand.NewPCG(seed, 0)), t.Context(), fmt.Sprint("job", seed)
 		inputs, bad := rnd.Perm(40), map[int]bool{}
 		var want, wantFailures, all []string
-		var good, late []int
+		var good, squares []int
 		for i, n := range inputs {
-			all = append(all, fmt.Sprint(n*n))
+			all, squares = append(all, fmt.Sprint(n*n)), append(squares, n*n)
 			bad[n] = rnd.IntN(6) == 0
 			if bad[n] {
-				want, late = append(want, fmt.Sprintf("%d %d: %d is bad", i, n, n)), append(late, n*n)
+				want = append(want, fmt.Sprintf("%d %d: %d is bad", i, n, n))
 				wantFailures = append(wantFailures, want[i])
 			} else {
 				want, good = append(want, all[i]), append(good, n*n)
@@ -147,11 +147,8 @@ func TestMapOfHandlers(t *testing.T) {
 		if _, err := c.JobHandle(id).Retry(ctx); err != nil {
 			t.Fatal(err)
 		}
-		got := folded(t, run)
-		slices.Sort(got[min(len(good), len(got)):])
-		slices.Sort(late)
-		if !slices.Equal(got, slices.Concat(good, late)) {
-			t.Errorf("seed %d: folded %v after the retry, want %v and %v", seed, got, good, late)
+		if got := folded(t, run); !slices.Equal(got, squares) {
+			t.Errorf("seed %d: folded %v after the retry, want %v", seed, got, squares)
 		}
 		check("Results after the retry", describe(t, c.JobHandle(id).Results(ctx)), all)
 		check("JobResultPage after the retry", describe(t, paged(ctx, c, id)), all)

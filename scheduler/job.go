@@ -46,6 +46,9 @@ func (s *State) openJob(cmd *record.OpenJob) record.Result {
 		Ordered:  cmd.Ordered && cmd.Fold != "",
 		Guard:    newFoldGuard(cmd, s.Level),
 	}
+	if cmd.PlansFold && job.Ordered && job.Guard != nil && s.Level >= since.PlannedFolds {
+		job.Plan = &record.FoldPlan{}
+	}
 	s.pipelines.Link(job, cmd.Earlier)
 	s.jobs.Add(job)
 	s.jobs.Touch(job)

@@ -1,9 +1,11 @@
 package scheduler
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
+	"farm/internal/work/kinds"
 	"farm/internal/work/names"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
@@ -33,18 +35,23 @@ func (s *State) foldResults(job *record.Job, task *record.Task) bool {
 		return true
 	}
 	job.Folds++
-	s.createFoldTask(job, task)
+	s.retention.FreeFoldID(task, s.moment())
+	s.addTask(newFoldTask(job, task, s.Level))
 	return true
 }
 
-// createFoldTask creates the fold task for the results of a finished task.
-func (s *State) createFoldTask(job *record.Job, task *record.Task) {
-	s.retention.FreeFoldID(task, s.moment())
-	s.addTask(&record.Task{
+// newFoldTask returns the fold task for the results of a finished task.
+func newFoldTask(job *record.Job, task *record.Task, level uint64) *record.Task {
+	fold := &record.Task{
 		ID: record.FoldID(task.ID), Namespace: job.Fold, Job: job.ID, FoldOf: task.ID, Kind: record.Run,
 		Timeout: task.Timeout, Retries: task.Retries, Priority: task.Priority, Depth: task.Depth,
-		By: job.By, Options: foldOptions(task, job.Fold), Facts: factsInJob(task, s.Level),
-	})
+		By: job.By, Options: foldOptions(task, job.Fold), Facts: factsInJob(task, level),
+	}
+	// Only a worker that knows blocks can read the results of one, or refold.
+	if need := kinds.LevelCapability(kinds.BlocksLevel); level >= since.PlannedFolds && (job.Refolds() || slices.Contains(task.Needs(), need)) {
+		fold.EnsureOptions().Needs = []string{need}
+	}
+	return fold
 }
 
 // awaitsFold reports whether a finished task must stay because its job has yet to fold its results.
@@ -60,20 +67,45 @@ const MaxFoldsAhead = 64
 // maxResultsPerCall is the greatest number of waiting results that one call of foldNext takes.
 const maxResultsPerCall = 256
 
-// foldNext creates fold tasks for the next results of an ordered job, as far as they exist.
+// foldsAhead returns the number of fold tasks that an ordered job can have now.
+func foldsAhead(job *record.Job) uint64 {
+	if job.MergesFolds() { // the task takes the results that would get further tasks
+		return 1
+	}
+	return MaxFoldsAhead
+}
+
+// foldNext creates fold tasks for the next results of an ordered job, as far as they exist, or else
+// its refold task.
 func (s *State) foldNext(job *record.Job) {
-	for taken := 0; job.FoldTasks() < MaxFoldsAhead; taken++ {
+	for taken := 0; job.FoldTasks() < foldsAhead(job); taken++ {
 		next, found := s.jobs.NextResult(job, s.Level)
 		if !found {
-			return
+			break
 		}
 		if taken == maxResultsPerCall {
 			s.jobsToContinue[job.ID] = true
 			return
 		}
-		if taskID, hasResults := s.jobs.TakeResult(job, next); hasResults {
-			s.createFoldTask(job, s.Task(taskID))
+		switch taskID, hasResults := s.jobs.TakeResult(job, next); {
+		case hasResults && job.Refolds():
+			job.Folds-- // a refold task takes these results
+			job.Plan.StartOver()
+		case hasResults:
+			task := s.Task(taskID)
+			s.retention.FreeFoldID(task, s.moment())
+			s.addTask(newFoldTask(job, task, s.Level))
 		}
+	}
+	if job.NeedsRefoldTask() {
+		// If the first task has expired, the refold task fails for lack of its results.
+		first := job.ID + ".0"
+		refold := newFoldTask(job, cmp.Or(s.Task(first), &record.Task{ID: first}), s.Level)
+		refold.ID = record.RefoldID(first, s.Order)
+		job.Plan.Refold = record.RefoldRunning
+		job.Folds++
+		s.jobs.Touch(job)
+		s.addTask(refold)
 	}
 }
 
@@ -149,7 +181,7 @@ func (s *State) loadJobsToContinue() {
 		if job.CancelsInPortions(s.Level) || job.WantsDigest() {
 			s.jobsToContinue[job.ID] = true
 		}
-		if !job.FoldsInTurn() || job.Resuming || job.FoldTasks() >= MaxFoldsAhead {
+		if !job.FoldsInTurn() || job.Resuming || job.FoldTasks() >= foldsAhead(job) {
 			continue
 		}
 		if _, found := s.jobs.NextResult(job, s.Level); found {
@@ -275,15 +307,16 @@ func (s *State) guardFold(task *record.Task, report *record.Complete) {
 			s.namespaces.PutVariableUse(task.Namespace, name, record.VariableUse{Newest: change, Reset: change})
 		}
 	case task.FoldOf != "" && report.InputsDone > 0:
-		s.guardFoldTask(task, report.OwnDelta(task))
+		s.guardFoldTask(task, report)
 	}
 }
 
 // guardFoldTask updates the guard of a job before its fold task commits, and records the job as the
-// last to change the variables of the delta.
-func (s *State) guardFoldTask(task *record.Task, delta *record.Delta) {
-	changed := s.namespaces.ChangedVariables(task.Namespace, delta)
+// last to change the variables of its report.
+func (s *State) guardFoldTask(task *record.Task, report *record.Complete) {
+	changed := s.namespaces.ChangedVariables(task.Namespace, report.OwnDelta(task))
 	if job := s.jobs.FindOpen(task.Job); job != nil && job.Guard != nil {
+		job.RecordEffects(report, changed)
 		guard := job.Guard
 		guard.Disturbance = s.NextDisturbance(job)
 		guard.Since = task.Seq

@@ -48,6 +48,9 @@ func (s *State) replace(cmd *record.Replace) record.Result {
 		job.BeginRound(cmd.Round, s.Order, s.Level)
 	}
 	s.reopenJob(job)
+	if cmd.Refolds && job.Plan != nil {
+		job.Plan.StartOver()
+	}
 	wasSealed := job.Sealed
 	job.Sealed = false // so that the job cannot finish before all new tasks are counted
 	for i := range cmd.Items {

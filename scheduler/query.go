@@ -69,6 +69,8 @@ type PipelineQueries interface {
 	IsOpenStage(job string) bool
 	EarlierOf(task *record.Task) []record.EarlierJob
 	Products(task *record.Task, index int, from uint64) iter.Seq[record.Product]
+	FurtherOf(fold *record.Task) active.Further
+	OwnProducts(job *record.Job, wanted record.Span) iter.Seq[record.Product]
 	Of(job *record.Job, limit int, sees func(*record.Job) bool) []active.PipelineJob
 	ToRetry(job *record.Job, sees func(*record.Job) bool) []active.PipelineJob
 }

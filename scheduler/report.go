@@ -93,6 +93,10 @@ func (s *State) applyReport(task *record.Task, report *record.Complete, ns *reco
 	}
 	s.revokeLoser(task, report) // the other attempt, if the task has two
 	s.jobs.RecordUsage(task, report.Usage, s.Level)
+	if s.pipelines.RefusesFurther(task, report.FoldedTo, verdict) {
+		s.discardAttempt(task, report)
+		return record.Result{Code: record.OK, Order: task.Order}
+	}
 	if report.Yield != nil { // the batch has left inputs unstarted
 		if !s.mayYield(task, report) {
 			s.discardAttempt(task, report)
@@ -323,6 +327,7 @@ func (s *State) applySuccess(task *record.Task, report *record.Complete, childre
 	task.LargeResult = report.LargeResult
 	s.blobs.KeepOutputFiles(task, report.Files, report.HasDefaultFiles(s.Level), s.Clock)
 	s.jobs.CountDiscarded(task, report.Discarded, s.Level)
+	s.jobs.TakeFurther(task, report.FoldedTo)
 
 	// A method can remove its own namespace. The remarks of the task must be complete before it
 	// finishes, but the namespace goes only afterwards.

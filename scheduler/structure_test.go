@@ -33,7 +33,7 @@ func TestPartsDoNotKnowState(t *testing.T) {
 }
 
 // methodsOfState is the number of State's methods. Lower it when a method goes, and never raise it.
-const methodsOfState = 680
+const methodsOfState = 679
 
 // TestStateGainsNoMethods keeps new rules on the parts and records, whose methods can change less.
 func TestStateGainsNoMethods(t *testing.T) {

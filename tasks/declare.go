@@ -5,8 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"runtime/debug"
+	"strings"
 	"time"
 
+	"farm/internal/base/text/plainjson"
 	"farm/internal/work/names"
 )
 
@@ -32,8 +35,8 @@ type Handler[In, Out any] struct {
 // handler without an input or a result, use the type struct{}.
 //
 // Input and result travel as JSON. Declare panics if JSON cannot carry a part of In, such as an
-// unexported field without the tag `json:"-"`. It also panics if the name is invalid, or if the
-// options have an ID, a Handler or an Input.
+// unexported field without the tag `json:"-"`, or if Out has such a field in a type of your own
+// module. It also panics if the name is invalid, or if the options have an ID, a Handler or an Input.
 func Declare[In, Out any](name string, options Task) Handler[In, Out] {
 	if err := names.Name.Check("handler name", name); err != nil {
 		panic("tasks: " + err.Error())
@@ -46,10 +49,27 @@ func Declare[In, Out any](name string, options Task) Handler[In, Out] {
 	if shape.loss != nil {
 		panic(fmt.Sprintf("tasks: the input of handler %q: %v", name, shape.loss))
 	}
+	// A handler must not fail after its effect, so a loss in the result has to show here.
+	if err := plainjson.CheckResultType(reflect.TypeFor[Out](), isOwnType); err != nil {
+		panic(fmt.Sprintf("tasks: the result of handler %q: %v", name, err))
+	}
 	var result jsonShape
 	result.inspect(reflect.TypeFor[Out](), true /* addressable */)
 	mayLoseResult := result.loss != nil || result.hasAny
 	return Handler[In, Out]{name: name, options: options, hasAny: shape.hasAny, inspectsResults: mayLoseResult}
+}
+
+// isOwnType reports whether the main module declares a struct, or the struct to which t points. The
+// user cannot change the types of other modules.
+func isOwnType(t reflect.Type) bool {
+	if t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	if pkg := t.PkgPath(); pkg == "" || pkg == "main" {
+		return true
+	}
+	build, ok := debug.ReadBuildInfo()
+	return ok && strings.HasPrefix(strings.TrimSuffix(t.PkgPath(), "_test")+"/", build.Main.Path+"/")
 }
 
 // Name returns the name of the handler, for example for Filter.Handler and Map.Handler.

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"math/big"
+	"net/url"
 	"strings"
 	"testing"
 	"time"
@@ -56,15 +57,15 @@ func TestDeclaredResultArrivesOrSaysWhatIsLost(t *testing.T) {
 		time.Time
 		Name string
 	}
-	checkReturned(t, bill{Total: money{990}}, "field cents", "field cents")
-	checkReturned(t, map[string][]*bill{"a": {nil, {Total: money{990}}}}, "field cents", "field cents")
+	checkReturned[any](t, bill{Total: money{990}}, "field cents", "field cents")
+	checkReturned[any](t, map[string][]*bill{"a": {nil, {Total: money{990}}}}, "field cents", "field cents")
 	checkReturned[any](t, money{990}, "field cents", "field cents")
-	checkReturned(t, event{time.Unix(1e9, 0), "a"}, "field Name", "field Name")
+	checkReturned[any](t, event{time.Unix(1e9, 0), "a"}, "field Name", "field Name")
 	checkReturned(t, map[string]any{"id": int64(1<<62 + 1)}, "4611686018427387905", "")
 
-	checkReturned(t, bill{Customer: "ann", cache: 1}, "", "field cache")
+	checkReturned[any](t, bill{Customer: "ann", cache: 1}, "", "field cache")
 
-	checkReturned(t, &bill{Customer: "ann", Due: time.Unix(1e9, 0), Large: *big.NewInt(7)}, "", "")
+	checkReturned[any](t, &bill{Customer: "ann", Due: time.Unix(1e9, 0), Large: *big.NewInt(7)}, "", "")
 	checkReturned(t, event{Time: time.Unix(1e9, 0)}, "", "")
 	checkReturned(t, map[string]any{"id": 7, "price": json.Number("1.50"), "problem": errors.New("late")}, "", "")
 
@@ -75,12 +76,39 @@ func TestDeclaredResultArrivesOrSaysWhatIsLost(t *testing.T) {
 	checkReturned(t, sale{4, struct{}{}}, "", "")
 }
 
+// refusalOf returns the panic of Declare for a result type, or nil.
+func refusalOf[Out any]() (refusal any) {
+	defer func() { refusal = recover() }()
+	tasks.Declare[int, Out]("h", tasks.Task{})
+	return nil
+}
+
+func TestDeclareRefusesAResultTypeThatLosesData(t *testing.T) {
+	type bill struct {
+		Customer string
+		cents    int64 //nolint:unused // only the type matters
+	}
+	type page struct {
+		Due   time.Time
+		Link  url.URL // its user cannot change this type
+		cache int     `json:"-"` //nolint:unused // only the type matters
+	}
+	for _, refusal := range []any{refusalOf[bill](), refusalOf[map[string][]*bill](), refusalOf[struct{ bill }]()} {
+		if !strings.Contains(fmt.Sprint(refusal), "the field cents") {
+			t.Errorf("the refusal is %v", refusal)
+		}
+	}
+	if refusal := refusalOf[page](); refusal != nil {
+		t.Error(refusal)
+	}
+}
+
 func TestDeclaredResultReportsItsLossAfterAFullLog(t *testing.T) {
 	type money struct{ cents int64 }
 	faketime.Test(t, func(t *testing.T) {
 		farm, mux := taskstest.New(t), tasks.NewMux()
-		h := tasks.Declare[int, money]("h", tasks.Task{})
-		h.Handle(mux, func(ctx context.Context, size int) (money, error) {
+		h := tasks.Declare[int, any]("h", tasks.Task{})
+		h.Handle(mux, func(ctx context.Context, size int) (any, error) {
 			tasks.FromContext(ctx).Log("%s", strings.Repeat("x", size))
 			return money{990}, nil
 		})

@@ -138,6 +138,9 @@ type RetryOptions struct {
 	Memory int64 // bytes
 	// LeastTimeout is the new timeout of the inputs that have a lower one.
 	LeastTimeout time.Duration
+	// FoldAnyOrder lets the fold take the new results after later ones. Without it, a fold that has
+	// passed a retried input starts over, and the retry is refused if that would repeat an effect.
+	FoldAnyOrder bool `option:"-"`
 	// Number makes the call repeatable. Set it to Job.Retries + 1, as the job was before the first
 	// call. A repetition then only completes that retry, even if the inputs have failed again.
 	Number uint64
@@ -164,7 +167,7 @@ func (c *Client) RetryJobWithTimeout(ctx context.Context, id string, o RetryOpti
 	if err := send.CheckRetry(ctx, c.farm, job); err != nil {
 		return nil, err
 	}
-	retry := record.Retry{CPUs: o.CPUs, Memory: o.Memory, Timeout: timeout, LeastTimeout: o.LeastTimeout, Round: o.Number}
+	retry := record.Retry{CPUs: o.CPUs, Memory: o.Memory, Timeout: timeout, LeastTimeout: o.LeastTimeout, Round: o.Number, FoldAnyOrder: o.FoldAnyOrder}
 	retried, err := jobOrError(c.farm.RetryJob(ctx, job, false /* resume */, retry))
 	repeated := o.Number != 0 && o.Number <= job.Retries // the retry with this number had begun before
 	if err != nil || repeated || job.Failed+job.FoldFailed == 0 {

@@ -49,15 +49,26 @@ type jobLists struct {
 
 	from, fromAll, after []string
 	stages               []*Job
+
+	columns []byte
+}
+
+// Columns returns the types of the job's inputs and results, from which "farm job results" takes the
+// columns of a table. The encoding is private to farm. It is nil if the job does not keep its types.
+func (j *Job) Columns() []byte {
+	if j.lists == nil {
+		return nil
+	}
+	return j.lists.columns
 }
 
 // newJobLists returns nil if the lists are empty.
 func newJobLists(j *api.Job) *jobLists {
 	earlier := len(j.GetFrom()) + len(j.GetFromAll()) + len(j.GetAfter())
-	if len(j.GetWorkers())+len(j.GetStragglers())+len(j.GetStages())+earlier == 0 {
+	if len(j.GetWorkers())+len(j.GetStragglers())+len(j.GetStages())+earlier+len(j.GetSignature().GetColumns()) == 0 {
 		return nil
 	}
-	l := &jobLists{from: j.From, fromAll: j.FromAll, after: j.After}
+	l := &jobLists{from: j.From, fromAll: j.FromAll, after: j.After, columns: j.Signature.GetColumns()}
 	for _, stage := range j.Stages {
 		l.stages = append(l.stages, newJob(stage))
 	}

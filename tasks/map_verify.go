@@ -16,7 +16,7 @@ type Finding struct { //nolint:errname // most findings are warnings
 	// takes-context or fold-types. With the first four, the error also wraps the *TaskError that
 	// each input would have had. The codes package-variables, hidden-result and omitted-field
 	// refuse only a new job, and the last two only one without a fold. Other warnings have
-	// fold-json, concrete-error, input-json, unfit-input, no-speculation or unchecked. Later
+	// concrete-error, input-json, unfit-input, no-speculation or unchecked. Later
 	// versions can add codes.
 	Code     string
 	Function string // name of the function that it concerns, or empty

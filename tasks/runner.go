@@ -108,7 +108,7 @@ func newRunner(base context.Context, m *Mux, o WorkerOptions, config agent.Confi
 	config.Grace = o.Grace + time.Second // detach ends each attempt after o.Grace
 	config.LogAbsence = true
 	// The worker can fetch the results of earlier jobs in a pipeline.
-	config.Has = kinds.WithLevel(kinds.LabelCapabilities(o.Labels), kinds.ProductsLevel)
+	config.Has = kinds.WithLevel(kinds.WithLevel(kinds.LabelCapabilities(o.Labels), kinds.ProductsLevel), kinds.BlocksLevel)
 	r.id = timeskip.ID{Name: config.ID, Incarnation: config.Incarnation}
 	r.agent = agent.New(config)
 	r.agent.Add(r)

@@ -135,7 +135,7 @@ func Spawn() { farm.Submit(farm.Task{ID: "spawned", Call: "First", Inputs: []str
 `
 )
 
-// testInputsWithMethods checks that no conversion hands a value to a type that would refuse it.
+// testInputsWithMethods checks that a value which a type refuses fails its input.
 func testInputsWithMethods(u goUser) {
 	const source = `import "errors"
 type Level int
@@ -144,22 +144,26 @@ func (*Level) UnmarshalText([]byte) error { return errors.New("refused") }
 func (*Money) UnmarshalJSON([]byte) error { return errors.New("refused") }
 type Line struct{ UnitPrice int; LogLevel Level; OldPrices []Money }
 func F(l Line) int { return l.UnitPrice + int(l.LogLevel) }`
-	for _, c := range []struct{ engine, input, warning string }{
-		{"vm", `{"unit_price":5,"log_level":"x"}`, "LogLevel stays zero"},
-		{"vm", `{"unit_price":5,"old_prices":[1]}`, "OldPrices stays zero"},
+	for _, c := range []struct{ engine, input, failure string }{
+		{"vm", `{"unit_price":5,"log_level":"x"}`, "LogLevel: refused"},
+		{"vm", `{"unit_price":5,"old_prices":[1]}`, "OldPrices[0]: refused"},
 		{"yaegi", `{"LogLevel":5}`, ""},
 	} {
 		inputs := []json.RawMessage{[]byte(c.input)}
 		info, err := u.Run(u.ctx, tasks.Task{Source: source, Engine: c.engine, Call: "F", Inputs: inputs})
-		if err != nil || string(info.Results[0]) != "5" || !strings.Contains(info.Stderr, c.warning) || info.Notice != "" {
-			u.t.Errorf("%s: %+v, %v", c.input, info, err)
-		}
-		run := u.Map(tasks.Map{Source: source, Engine: c.engine, Call: "F"}, tasks.Values(inputs))
-		for result, err := range run.Results(u.ctx) {
+		check := func(result json.RawMessage, err error) {
+			if c.failure != "" {
+				u.refused(err, c.failure)
+				return
+			}
 			u.ok(err)
 			u.equal(string(result), "5")
 		}
-		u.equal(strings.Contains(fmt.Sprint(run.Doubts()), c.warning), true)
+		check(info.Results[0], err)
+		run := u.Map(tasks.Map{Source: source, Engine: c.engine, Call: "F"}, tasks.Values(inputs))
+		for result, err := range run.Results(u.ctx) {
+			check(result, err)
+		}
 	}
 }
 
@@ -186,9 +190,9 @@ func testProgramInputs(u goUser) {
 	u.ok(err)
 	_, err = u.Submit(u.ctx, tasks.Task{ID: "unfit", Program: program, Call: "Price", Inputs: []json.RawMessage{[]byte(`{"unit_price":"x"}`)}})
 	u.ok(err)
-	for _, id := range []string{"spawned", "unfit"} {
+	for id, want := range map[string]string{"spawned": "UnitPrice, which would stay zero: give the field the tag `json:\"unit_price\"`", "unfit": `"x" is not a number`} {
 		info, err := u.Wait(u.ctx, id)
-		if !strings.Contains(fmt.Sprint(err), "UnitPrice, which would stay zero: give the field the tag `json:\"unit_price\"`") {
+		if !strings.Contains(fmt.Sprint(err), want) {
 			u.t.Errorf("%s: %+v, %v", id, info, err)
 		}
 	}

@@ -139,7 +139,7 @@ func testEditedJSON(u goUser) {
 	u.cell("edited", "var points []point", "")
 	u.ok(n.SetJSON(u.ctx, "points", json.RawMessage("[{}]")))
 
-	// A cycle, or a method that only a worker can call, leaves the JSON of encoding/json.
+	// A cycle, or a method that only a worker can call, leaves only the JSON of encoding/json, which lacks data.
 	u.cell("edited", `type ring struct{ n int; next *ring }
 type tree struct{ Kids []*tree; parent *tree }
 type level int
@@ -148,12 +148,9 @@ func (*level) UnmarshalText([]byte) error { return nil }
 r, root := &ring{n: 1}, &tree{}
 r.next, root.Kids = r, []*tree{{parent: root}}
 marked := struct{ Level level; At point }{1, point{1, 2}}`, "")
-	for _, name := range []string{"r", "marked"} {
+	for _, name := range []string{"r", "marked", "root"} {
 		_, err := n.Variable(u.ctx, name)
-		u.refused(err, "only {}")
+		u.refused(err, "JSON cannot show")
 	}
 	u.refused(n.SetJSON(u.ctx, "marked", json.RawMessage(`{"Level":"high","At":{}}`)), "at .At.x")
-	root, err := n.Variable(u.ctx, "root")
-	u.ok(err)
-	u.equal([]string{string(root.JSON), root.Warning}, []string{`{"Kids":[{"Kids":null}]}`, "value.Kids[0].parent has data that this JSON does not show"})
 }

@@ -216,7 +216,7 @@ func TestJSONInputFitsOrFails(t *testing.T) {
 	if got := u.run(total(`[{"unit_price":3},2]`)).Value; string(got) != "6" {
 		t.Errorf("the total is %s, want 6", got)
 	}
-	u.fails(`no field "price"`, total(`[{"price":3},2]`))
+	u.fails(`which fills no field of Order`, total(`[{"price":3},2]`))
 }
 
 func TestMessages(t *testing.T) {

@@ -115,7 +115,7 @@ func checkVariable(ctx context.Context, t *testing.T, n *tasks.Namespace, name s
 	case "cycle":
 		isRight = isRefused && cycle != nil && strings.Contains(err.Error(), cycle.Error())
 	case "hidden":
-		isRight = isRefused && strings.Contains(err.Error(), "only {}")
+		isRight = isRefused && strings.Contains(err.Error(), "JSON cannot show")
 	default:
 		isRight = err == nil && string(got.JSON) == want.JSON && got.Warning == ""
 	}

@@ -126,7 +126,7 @@ var limitTables = []struct {
 		{"shortest time of `farm dev --kill-every`", "cmd/farm/internal/cli/dev.minKillEvery", "time"},
 		{"longest time of `farm dev --kill-every`", "cmd/farm/internal/cli/dev.maxKillEvery", "time"},
 		{"inputs in one task", "tasks.MaxChunk", "number"},
-		{"the same if they are very short, and farm chooses the number", "internal/work/mapjob.LargeBatch", "number"},
+		{"the same if they are very short, and farm chooses the number", "internal/work/mapjob.BlockBatch", "number"},
 		{"inputs in one task, together", "tasks.MaxChunkBytes", "bytes"},
 		{"results of one task, together", "internal/worker/internal/outcome.MaxLargeResults", "bytes"},
 		{"inputs of a --grid", "internal/tables/grid.MaxInputs", "number"},

@@ -440,6 +440,7 @@ components:
         memory: {type: integer, format: int64, description: "bytes of memory that each attempt needs"}
         timeout: {type: string, description: "time limit of an attempt, such as 2h"}
         retries: {type: integer, format: int64, description: "least number of attempts that may follow failed ones"}
+        fold_any_order: {type: boolean, description: "add the new results to the total of the fold, instead of folding all results again in their order"}
     JobStart:
       type: object
       properties:
@@ -892,5 +893,5 @@ components:
       type: object
       required: [code, message]
       properties:
-        code: {type: string, description: "fold-json, concrete-error, hidden-result, omitted-field, package-variables, input-json, unfit-input, no-speculation, unchecked or unfollowed"}
+        code: {type: string, description: "fold-types, concrete-error, hidden-result, omitted-field, package-variables, input-json, unfit-input, no-speculation, unchecked or unfollowed"}
         message: {type: string, description: "text for people"}

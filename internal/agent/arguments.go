@@ -25,8 +25,12 @@ type Arguments struct {
 	Files       map[int][]mapjob.Files // by index
 	CommonFiles []mapjob.Files         // the files that all inputs of the stage get
 
-	feedBytes int // size of the results from the present feed
+	feedBytes int    // size of the results from the present feed
+	shared    []byte // unused memory for small inputs, which saves an allocation for each
 }
+
+// Small inputs share pieces of sharedBytes. Such an input needs at most packingBytes besides its result.
+const sharedBytes, packingBytes = 16 << 10, 5
 
 // errStopReading ends the reading of a feed.
 var errStopReading = errors.New("the attempt takes no further product")
@@ -44,7 +48,7 @@ func (a *Agent) ReadArguments(ctx context.Context, attempt *attempts.Attempt, wa
 			args.Lists = append(args.Lists, nil)
 		}
 		args.feedBytes = 0
-		wantOfFeed := Wanted{Results: want.Results, Files: want.Files && WantsFiles(attempt, i)}
+		wantOfFeed := Wanted{Results: want.Results, Exact: want.Exact, Files: want.Files && WantsFiles(attempt, i)}
 		err := a.EachProduct(ctx, attempt, i, wantOfFeed, func(p Product) error { return add(feed, p) })
 		if err != nil && !errors.Is(err, errStopReading) {
 			return nil, err
@@ -76,6 +80,12 @@ func (a *Arguments) addForOneInput(feed *api.Feed, p Product) (err error) {
 	case len(a.Inputs[i])+len(p.JSON) > mapjob.MaxArgumentBytes:
 		a.refuse(i, argumentTooLarge(feed))
 	case a.Refused[i] == nil:
+		if size := len(p.JSON) + len(p.Exact) + packingBytes; a.Inputs[i] == nil && size <= sharedBytes/16 {
+			if len(a.shared) < size {
+				a.shared = make([]byte, sharedBytes)
+			}
+			a.Inputs[i], a.shared = a.shared[:0:size], a.shared[size:]
+		}
 		if a.Inputs[i], err = appendResult(a.Inputs[i], p); err != nil {
 			return err
 		}

@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,7 +11,6 @@ import (
 
 	"farm/internal/agent/attempts"
 	"farm/internal/api"
-	"farm/internal/api/bulk"
 	"farm/internal/base/memory/headroom"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
@@ -28,13 +26,18 @@ import (
 const maxLargeResult = 512 << 20
 
 // Wanted selects the parts of products that an attempt gets.
-type Wanted struct{ Results, Files bool }
+type Wanted struct {
+	Results, Files bool
+	// Exact means that a Go function gets the results. It can take one whose JSON lacks fields.
+	Exact bool
+}
 
 // Product is what one input of an earlier job has produced. It has only the wanted parts.
 type Product struct {
 	Position uint64
 	Refusal  *api.TaskError // if it is not nil, the input that needs the product must fail with it
 	mapjob.Result
+	Type     string        // Go type of the result, as in api.Outcome.ResultType
 	IsOutput bool          // the result is the output of a command
 	Files    *api.Manifest // nil if there are none
 }
@@ -83,7 +86,7 @@ func productOf(attempt *attempts.Attempt, job string, position uint64, span *api
 		return p
 	}
 	if want.Results {
-		p.Result = mapjob.ResultAt(results, index)
+		p.Result, p.Type = mapjob.ResultAt(results, index), results.GetResultType()
 	}
 	if want.Files {
 		p.Files = span.Files
@@ -91,8 +94,9 @@ func productOf(attempt *attempts.Attempt, job string, position uint64, span *api
 	// The stage runs with --here, so files stay in the folder of the client.
 	isHere := attempt.Assign.Folder != ""
 	switch {
-	case p.Missing != "":
-		const text = "the result of input %d of job %s has no JSON, because %s: let its function return less, or plain data"
+	case attempt.Assign.Fold: // a fold takes no files, and can do without JSON
+	case p.Missing != "" && (!want.Exact || len(p.JSON) == 0):
+		const text = "the result of input %d of job %s has no complete JSON, because %s: let its function return less, or plain data"
 		p.Refusal = mapjob.InputErrorf(mapjob.Unusable, text, position, job, p.Missing).TaskError
 	case isHere && p.Files != nil:
 		const text = "input %d of job %s has created its files in a private folder, but this stage runs in yours: give --here to both jobs or to neither"
@@ -150,8 +154,7 @@ func (a *Agent) downloadResults(ctx context.Context, encoded *api.Manifest) (*ap
 		return nil, err
 	}
 	results := &api.Outcome{}
-	shortage := headroom.Use(int64(len(b)), func() { err = bulk.Unmarshal(b, results) })
-	return results, cmp.Or(shortage, err)
+	return results, transfer.Unmarshal(b, results)
 }
 
 // pageKey identifies a page in the cache. The key includes the stage that has asked, because the
@@ -179,11 +182,11 @@ func (a *Agent) awaitPage(ctx context.Context, attempt *attempts.Attempt, feedIn
 }
 
 func (a *Agent) productPage(ctx context.Context, attempt *attempts.Attempt, feedIndex int, first uint64) ([]*api.ProductRange, error) {
+	feed := attempt.Assign.Feeds[feedIndex]
 	load := func() (*api.ProductReply, int64, error) {
-		reply, err := a.askForPage(ctx, &api.ProductRequest{Task: attempt.Task, Attempt: attempt.Number, Feed: uint32(feedIndex), First: first})
+		reply, err := a.askForPage(ctx, &api.ProductRequest{Task: attempt.Task, Attempt: attempt.Number, Feed: uint32(feedIndex), First: first, End: feed.First + feed.Count})
 		return reply, int64(proto.Size(reply) + rangeOverhead*len(reply.GetProducts())), err
 	}
-	feed := attempt.Assign.Feeds[feedIndex]
 	if !feed.Shared { // only the pages of a shared feed serve other attempts too
 		reply, _, err := load()
 		return reply.GetProducts(), err

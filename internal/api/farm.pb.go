@@ -2555,11 +2555,15 @@ type Work struct {
 	Encoded       [][]byte `protobuf:"bytes,261,rep,name=encoded,proto3" json:"encoded,omitempty"`                       // for a message: the inputs in farm's own encoding
 	// Set for the tasks of a map: if the inputs cannot succeed together, the farm may divide it. The task then
 	// keeps the first inputs, and new tasks with the IDs JOB.POSITION get the others.
-	Divisible    bool        `protobuf:"varint,320,opt,name=divisible,proto3" json:"divisible,omitempty"`
-	DividedAfter uint32      `protobuf:"varint,321,opt,name=divided_after,json=dividedAfter,proto3" json:"divided_after,omitempty"` // number of the attempt after which the farm divided the task; 0 if it did not
-	Automatic    bool        `protobuf:"varint,323,opt,name=automatic,proto3" json:"automatic,omitempty"`                           // with divisible: the user has not chosen the size of the batch, so the batch may yield
-	Yielded      bool        `protobuf:"varint,324,opt,name=yielded,proto3" json:"yielded,omitempty"`                               // the task has a part of the inputs of a batch that has yielded; see Assign.may_yield
-	FoldPart     *InputRange `protobuf:"bytes,322,opt,name=fold_part,json=foldPart,proto3" json:"fold_part,omitempty"`              // for a part of a divided fold task: the results that it folds
+	Divisible    bool   `protobuf:"varint,320,opt,name=divisible,proto3" json:"divisible,omitempty"`
+	DividedAfter uint32 `protobuf:"varint,321,opt,name=divided_after,json=dividedAfter,proto3" json:"divided_after,omitempty"` // number of the attempt after which the farm divided the task; 0 if it did not
+	Automatic    bool   `protobuf:"varint,323,opt,name=automatic,proto3" json:"automatic,omitempty"`                           // with divisible: the user has not chosen the size of the batch, so the batch may yield
+	Yielded      bool   `protobuf:"varint,324,opt,name=yielded,proto3" json:"yielded,omitempty"`                               // the task has a part of the inputs of a batch that has yielded; see Assign.may_yield
+	// Instead of inputs and originals: a Work with only these two fields, compressed with Snappy, and the number of its inputs.
+	// Such a task needs level 13.
+	Block       []byte      `protobuf:"bytes,325,opt,name=block,proto3" json:"block,omitempty"`
+	BlockInputs uint32      `protobuf:"varint,326,opt,name=block_inputs,json=blockInputs,proto3" json:"block_inputs,omitempty"`
+	FoldPart    *InputRange `protobuf:"bytes,322,opt,name=fold_part,json=foldPart,proto3" json:"fold_part,omitempty"` // for a part of a divided fold task: the results that it folds
 	// Log index that the leader has pinned (see ReadVariables). The cell gets its imports as they were
 	// there, and changes nothing. 0: the present.
 	ReadAt uint64 `protobuf:"varint,262,opt,name=read_at,json=readAt,proto3" json:"read_at,omitempty"`
@@ -2739,6 +2743,20 @@ func (x *Work) GetYielded() bool {
 		return x.Yielded
 	}
 	return false
+}
+
+func (x *Work) GetBlock() []byte {
+	if x != nil {
+		return x.Block
+	}
+	return nil
+}
+
+func (x *Work) GetBlockInputs() uint32 {
+	if x != nil {
+		return x.BlockInputs
+	}
+	return 0
 }
 
 func (x *Work) GetFoldPart() *InputRange {
@@ -6599,6 +6617,7 @@ type Findings struct {
 	// The type of the inputs, as package farm/internal/tables/records encodes it. It is empty if the node does not know it.
 	InputType     []byte `protobuf:"bytes,2,opt,name=input_type,json=inputType,proto3" json:"input_type,omitempty"`
 	ResultType    []byte `protobuf:"bytes,2470,opt,name=result_type,json=resultType,proto3" json:"result_type,omitempty"` // likewise for the results
+	Columns       []byte `protobuf:"bytes,2471,opt,name=columns,proto3" json:"columns,omitempty"`                         // as in JobSignature
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6650,6 +6669,13 @@ func (x *Findings) GetInputType() []byte {
 func (x *Findings) GetResultType() []byte {
 	if x != nil {
 		return x.ResultType
+	}
+	return nil
+}
+
+func (x *Findings) GetColumns() []byte {
+	if x != nil {
+		return x.Columns
 	}
 	return nil
 }
@@ -6825,10 +6851,11 @@ type JobSpec struct {
 	FoldArgs        map[string]string `protobuf:"bytes,700,rep,name=fold_args,json=foldArgs,proto3" json:"fold_args,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // Work.args of the tasks of the fold
 	Here            *Here             `protobuf:"bytes,740,opt,name=here,proto3" json:"here,omitempty"`                                                                                                   // for commands that run in the folder of the client
 	FileAttributes  bool              `protobuf:"varint,941,opt,name=file_attributes,json=fileAttributes,proto3" json:"file_attributes,omitempty"`                                                        // as in the Work of each task
-	// The fold matches the keys of results like those of inputs. The leader sets it for each new job with a fold, so a job of
-	// release 0.11 keeps its total.
-	FoldMatchesKeys bool      `protobuf:"varint,957,opt,name=fold_matches_keys,json=foldMatchesKeys,proto3" json:"fold_matches_keys,omitempty"`
-	Leftovers       Leftovers `protobuf:"varint,2461,opt,name=leftovers,proto3,enum=farm.v1.Leftovers" json:"leftovers,omitempty"` // for the tasks that have none in their Work
+	FoldMatchesKeys bool              `protobuf:"varint,957,opt,name=fold_matches_keys,json=foldMatchesKeys,proto3" json:"fold_matches_keys,omitempty"`                                                   // the leader sets it for each job with a fold, because a worker of release 0.12 needs it
+	// A result must have a key for each field of the fold's parameter that is not optional. Without the flag, a result can
+	// lack keys as an input from Go can.
+	FoldNeedsKeys bool      `protobuf:"varint,2471,opt,name=fold_needs_keys,json=foldNeedsKeys,proto3" json:"fold_needs_keys,omitempty"`
+	Leftovers     Leftovers `protobuf:"varint,2461,opt,name=leftovers,proto3,enum=farm.v1.Leftovers" json:"leftovers,omitempty"` // for the tasks that have none in their Work
 	// The earlier jobs of a stage of a pipeline. They must have all their inputs.
 	From          []string      `protobuf:"bytes,2462,rep,name=from,proto3" json:"from,omitempty"`                            // each input waits for its own position in these jobs, and gets its products
 	FromAll       []string      `protobuf:"bytes,2463,rep,name=from_all,json=fromAll,proto3" json:"from_all,omitempty"`       // each input waits for the success of these jobs, and gets all their products
@@ -7009,6 +7036,13 @@ func (x *JobSpec) GetFoldMatchesKeys() bool {
 	return false
 }
 
+func (x *JobSpec) GetFoldNeedsKeys() bool {
+	if x != nil {
+		return x.FoldNeedsKeys
+	}
+	return false
+}
+
 func (x *JobSpec) GetLeftovers() Leftovers {
 	if x != nil {
 		return x.Leftovers
@@ -7056,6 +7090,7 @@ type JobSignature struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Results       []byte                 `protobuf:"bytes,1,opt,name=results,proto3" json:"results,omitempty"`       // their type, as package farm/internal/tables/records encodes it; empty if it is too large
 	Parameters    []string               `protobuf:"bytes,2,rep,name=parameters,proto3" json:"parameters,omitempty"` // their names, if each input of the job is a list of arguments
+	Columns       []byte                 `protobuf:"bytes,3,opt,name=columns,proto3" json:"columns,omitempty"`       // the types for a table of the inputs and results, encoded likewise; empty if they are too large
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7100,6 +7135,13 @@ func (x *JobSignature) GetResults() []byte {
 func (x *JobSignature) GetParameters() []string {
 	if x != nil {
 		return x.Parameters
+	}
+	return nil
+}
+
+func (x *JobSignature) GetColumns() []byte {
+	if x != nil {
+		return x.Columns
 	}
 	return nil
 }
@@ -7568,8 +7610,9 @@ type RetryJob struct {
 	// If not 0, the retried tasks ask for this instead of what they asked for before.
 	Cpus          uint32 `protobuf:"varint,460,opt,name=cpus,proto3" json:"cpus,omitempty"`
 	Memory        int64  `protobuf:"varint,461,opt,name=memory,proto3" json:"memory,omitempty"`
-	Timeout       int64  `protobuf:"varint,800,opt,name=timeout,proto3" json:"timeout,omitempty"`                                // if not 0, the timeout of the retried tasks
-	LeastTimeout  int64  `protobuf:"varint,1160,opt,name=least_timeout,json=leastTimeout,proto3" json:"least_timeout,omitempty"` // tasks with a lower timeout get this one
+	Timeout       int64  `protobuf:"varint,800,opt,name=timeout,proto3" json:"timeout,omitempty"`                                  // if not 0, the timeout of the retried tasks
+	LeastTimeout  int64  `protobuf:"varint,1160,opt,name=least_timeout,json=leastTimeout,proto3" json:"least_timeout,omitempty"`   // tasks with a lower timeout get this one
+	FoldAnyOrder  bool   `protobuf:"varint,1161,opt,name=fold_any_order,json=foldAnyOrder,proto3" json:"fold_any_order,omitempty"` // a fold that cannot start over may take the new results after later ones
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7651,6 +7694,13 @@ func (x *RetryJob) GetLeastTimeout() int64 {
 		return x.LeastTimeout
 	}
 	return 0
+}
+
+func (x *RetryJob) GetFoldAnyOrder() bool {
+	if x != nil {
+		return x.FoldAnyOrder
+	}
+	return false
 }
 
 // JobLimits has limits of the inputs of a job. A field that is 0 is not set.
@@ -8012,6 +8062,7 @@ type Task struct {
 	Inputs       [][]byte      `protobuf:"bytes,50,rep,name=inputs,proto3" json:"inputs,omitempty"`                                  // only if GetTask.inputs is set
 	Fitted       [][]byte      `protobuf:"bytes,1642,rep,name=fitted,proto3" json:"fitted,omitempty"`                                // with inputs: the form in which the function gets them, if that differs
 	First        uint64        `protobuf:"varint,51,opt,name=first,proto3" json:"first,omitempty"`                                   // only if GetTask.inputs is set: position of the first input in its job
+	InputCount   uint64        `protobuf:"varint,53,opt,name=input_count,json=inputCount,proto3" json:"input_count,omitempty"`       // for a task of a map: number of its inputs; 0 if it is not known
 	Failed       []*InputError `protobuf:"bytes,52,rep,name=failed,proto3" json:"failed,omitempty"`                                  // inputs without a result
 	ValueMissing string        `protobuf:"bytes,153,opt,name=value_missing,json=valueMissing,proto3" json:"value_missing,omitempty"` // reason why value is empty although the code returned a value
 	ValueShown   []byte        `protobuf:"bytes,154,opt,name=value_shown,json=valueShown,proto3" json:"value_shown,omitempty"`       // shortened text of that value, for people
@@ -8307,6 +8358,13 @@ func (x *Task) GetFitted() [][]byte {
 func (x *Task) GetFirst() uint64 {
 	if x != nil {
 		return x.First
+	}
+	return 0
+}
+
+func (x *Task) GetInputCount() uint64 {
+	if x != nil {
+		return x.InputCount
 	}
 	return 0
 }
@@ -16114,7 +16172,8 @@ type Complete struct {
 	Oversized bool `protobuf:"varint,1261,opt,name=oversized,proto3" json:"oversized,omitempty"`
 	// Only with StepPlace.falls_back: the code can wait or import namespaces, the attempt has saved a checkpoint, or its namespace
 	// has sent messages to itself after its removal in a sprint. No stretch can keep that.
-	Undraftable   bool `protobuf:"varint,1262,opt,name=undraftable,proto3" json:"undraftable,omitempty"`
+	Undraftable   bool   `protobuf:"varint,1262,opt,name=undraftable,proto3" json:"undraftable,omitempty"`
+	FoldedTo      uint64 `protobuf:"varint,1263,opt,name=folded_to,json=foldedTo,proto3" json:"folded_to,omitempty"` // position after the last result of Assign.further that the attempt has taken; 0 if it has taken none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -16378,6 +16437,13 @@ func (x *Complete) GetUndraftable() bool {
 		return x.Undraftable
 	}
 	return false
+}
+
+func (x *Complete) GetFoldedTo() uint64 {
+	if x != nil {
+		return x.FoldedTo
+	}
+	return 0
 }
 
 // Condition describes for what an attempt waits, and how it has used the channels of package coord.
@@ -17514,10 +17580,12 @@ type Assign struct {
 	StretchSlots uint32 `protobuf:"varint,111,opt,name=stretch_slots,json=stretchSlots,proto3" json:"stretch_slots,omitempty"` // slots that the attempt must leave to the stretches on the worker
 	// Size in bytes that the bundle of an attempt with LEFTOVERS_KEEP can have. 0 for work that keeps no files.
 	DefaultFileRoom uint64  `protobuf:"varint,1910,opt,name=default_file_room,json=defaultFileRoom,proto3" json:"default_file_room,omitempty"`
-	Feeds           []*Feed `protobuf:"bytes,1911,rep,name=feeds,proto3" json:"feeds,omitempty"`                                // for the inputs of a stage: one for each job of JobSpec.from, and then of from_all
-	MayCutLong      bool    `protobuf:"varint,1917,opt,name=may_cut_long,json=mayCutLong,proto3" json:"may_cut_long,omitempty"` // set for all work with namespaces, because a worker of release 0.12 cuts short chunks otherwise
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	Feeds           []*Feed `protobuf:"bytes,1911,rep,name=feeds,proto3" json:"feeds,omitempty"` // for the inputs of a stage: one for each job of JobSpec.from, and then of from_all
+	// For a fold: further results of its own job. The attempt folds as many as it likes, and reports Complete.folded_to.
+	Further       *Feed `protobuf:"bytes,1920,opt,name=further,proto3" json:"further,omitempty"`
+	MayCutLong    bool  `protobuf:"varint,1917,opt,name=may_cut_long,json=mayCutLong,proto3" json:"may_cut_long,omitempty"` // set for all work with namespaces, because a worker of release 0.12 cuts short chunks otherwise
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Assign) Reset() {
@@ -17886,6 +17954,13 @@ func (x *Assign) GetFeeds() []*Feed {
 	return nil
 }
 
+func (x *Assign) GetFurther() *Feed {
+	if x != nil {
+		return x.Further
+	}
+	return nil
+}
+
 func (x *Assign) GetMayCutLong() bool {
 	if x != nil {
 		return x.MayCutLong
@@ -17896,14 +17971,17 @@ func (x *Assign) GetMayCutLong() bool {
 // Feed describes the products that an attempt gets from one earlier job of its pipeline. A product is the result of
 // one input, with the files that it has created.
 type Feed struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Job           string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
-	Created       int64                  `protobuf:"varint,2,opt,name=created,proto3" json:"created,omitempty"` // tells the job from another one with the same ID
-	All           bool                   `protobuf:"varint,3,opt,name=all,proto3" json:"all,omitempty"`         // each input of the attempt gets all products; otherwise it gets the one at its own position
-	Shared        bool                   `protobuf:"varint,4,opt,name=shared,proto3" json:"shared,omitempty"`   // with all: other inputs of the stage may get them too, so the worker keeps them
-	First         uint64                 `protobuf:"varint,5,opt,name=first,proto3" json:"first,omitempty"`     // position of the first product
-	Count         uint64                 `protobuf:"varint,6,opt,name=count,proto3" json:"count,omitempty"`
-	Products      []*ProductRange        `protobuf:"bytes,7,rep,name=products,proto3" json:"products,omitempty"` // the first ones, as far as they are small; a ProductRequest gets the others
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Job      string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
+	Created  int64                  `protobuf:"varint,2,opt,name=created,proto3" json:"created,omitempty"` // tells the job from another one with the same ID
+	All      bool                   `protobuf:"varint,3,opt,name=all,proto3" json:"all,omitempty"`         // each input of the attempt gets all products; otherwise it gets the one at its own position
+	Shared   bool                   `protobuf:"varint,4,opt,name=shared,proto3" json:"shared,omitempty"`   // with all: other inputs of the stage may get them too, so the worker keeps them
+	First    uint64                 `protobuf:"varint,5,opt,name=first,proto3" json:"first,omitempty"`     // position of the first product
+	Count    uint64                 `protobuf:"varint,6,opt,name=count,proto3" json:"count,omitempty"`
+	Products []*ProductRange        `protobuf:"bytes,7,rep,name=products,proto3" json:"products,omitempty"` // the first ones, as far as they are small; a ProductRequest gets the others
+	// The other fields are for Assign.further.
+	Stops         []uint64 `protobuf:"varint,8,rep,packed,name=stops,proto3" json:"stops,omitempty"` // the positions at which the attempt may stop, in ascending order; empty: any position
+	Resets        bool     `protobuf:"varint,9,opt,name=resets,proto3" json:"resets,omitempty"`      // the attempt first gives the variables of the fold their initial values
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -17985,6 +18063,20 @@ func (x *Feed) GetProducts() []*ProductRange {
 		return x.Products
 	}
 	return nil
+}
+
+func (x *Feed) GetStops() []uint64 {
+	if x != nil {
+		return x.Stops
+	}
+	return nil
+}
+
+func (x *Feed) GetResets() bool {
+	if x != nil {
+		return x.Resets
+	}
+	return false
 }
 
 // ProductRange has the products at consecutive positions. They come from one task, or are missing for one reason.
@@ -18099,6 +18191,7 @@ func (x *ProductRange) GetDiscarded() string {
 // ProductRequest asks for the next page of a feed. The worker repeats it on each new stream until it has the reply.
 type ProductRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
+	End           uint64                 `protobuf:"varint,20,opt,name=end,proto3" json:"end,omitempty"`      // for Assign.further: the position at which the feed ends
 	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"` // increases with each request of an incarnation of the worker
 	Task          string                 `protobuf:"bytes,2,opt,name=task,proto3" json:"task,omitempty"`
 	Attempt       uint32                 `protobuf:"varint,3,opt,name=attempt,proto3" json:"attempt,omitempty"`
@@ -18136,6 +18229,13 @@ func (x *ProductRequest) ProtoReflect() protoreflect.Message {
 // Deprecated: Use ProductRequest.ProtoReflect.Descriptor instead.
 func (*ProductRequest) Descriptor() ([]byte, []int) {
 	return file_farm_proto_rawDescGZIP(), []int{177}
+}
+
+func (x *ProductRequest) GetEnd() uint64 {
+	if x != nil {
+		return x.End
+	}
+	return 0
 }
 
 func (x *ProductRequest) GetNumber() uint64 {
@@ -22106,7 +22206,7 @@ const file_farm_proto_rawDesc = "" +
 	"\rcancel_timers\x18\x1a \x01(\bR\fcancelTimers\x12\x18\n" +
 	"\amissing\x18\x1b \x03(\tR\amissing\x12\x16\n" +
 	"\x06edited\x18\x1c \x01(\bR\x06edited\x12\"\n" +
-	"\rneeds_new_ids\x18\x1d \x01(\bR\vneedsNewIds\"\x84\t\n" +
+	"\rneeds_new_ids\x18\x1d \x01(\bR\vneedsNewIds\"\xbf\t\n" +
 	"\x04Work\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x12\n" +
 	"\x04call\x18\x02 \x01(\tR\x04call\x12\x16\n" +
@@ -22126,7 +22226,9 @@ const file_farm_proto_rawDesc = "" +
 	"\tdivisible\x18\xc0\x02 \x01(\bR\tdivisible\x12$\n" +
 	"\rdivided_after\x18\xc1\x02 \x01(\rR\fdividedAfter\x12\x1d\n" +
 	"\tautomatic\x18\xc3\x02 \x01(\bR\tautomatic\x12\x19\n" +
-	"\ayielded\x18\xc4\x02 \x01(\bR\ayielded\x121\n" +
+	"\ayielded\x18\xc4\x02 \x01(\bR\ayielded\x12\x15\n" +
+	"\x05block\x18\xc5\x02 \x01(\fR\x05block\x12\"\n" +
+	"\fblock_inputs\x18\xc6\x02 \x01(\rR\vblockInputs\x121\n" +
 	"\tfold_part\x18\xc2\x02 \x01(\v2\x13.farm.v1.InputRangeR\bfoldPart\x12\x18\n" +
 	"\aread_at\x18\x86\x02 \x01(\x04R\x06readAt\x12\x13\n" +
 	"\x04argv\x18\xf4\x03 \x03(\tR\x04argv\x12\x11\n" +
@@ -22473,13 +22575,14 @@ const file_farm_proto_rawDesc = "" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x16\n" +
 	"\x06engine\x18\x02 \x01(\tR\x06engine\x12\x12\n" +
 	"\x04call\x18\x03 \x01(\tR\x04call\x12\x1b\n" +
-	"\tfold_call\x18\x04 \x01(\tR\bfoldCall\"y\n" +
+	"\tfold_call\x18\x04 \x01(\tR\bfoldCall\"\x94\x01\n" +
 	"\bFindings\x12,\n" +
 	"\bfindings\x18\x01 \x03(\v2\x10.farm.v1.FindingR\bfindings\x12\x1d\n" +
 	"\n" +
 	"input_type\x18\x02 \x01(\fR\tinputType\x12 \n" +
 	"\vresult_type\x18\xa6\x13 \x01(\fR\n" +
-	"resultType\"\xb7\x01\n" +
+	"resultType\x12\x19\n" +
+	"\acolumns\x18\xa7\x13 \x01(\fR\acolumns\"\xb7\x01\n" +
 	"\aFinding\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x1a\n" +
@@ -22491,7 +22594,7 @@ const file_farm_proto_rawDesc = "" +
 	"\aOpenJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12$\n" +
 	"\x04spec\x18\x02 \x01(\v2\x10.farm.v1.JobSpecR\x04spec\x12\x11\n" +
-	"\x03run\x18\xfe\b \x01(\tR\x03run\"\x92\b\n" +
+	"\x03run\x18\xfe\b \x01(\tR\x03run\"\xbb\b\n" +
 	"\aJobSpec\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x12\n" +
 	"\x04call\x18\x02 \x01(\tR\x04call\x12%\n" +
@@ -22515,7 +22618,8 @@ const file_farm_proto_rawDesc = "" +
 	"\tfold_args\x18\xbc\x05 \x03(\v2\x1e.farm.v1.JobSpec.FoldArgsEntryR\bfoldArgs\x12\"\n" +
 	"\x04here\x18\xe4\x05 \x01(\v2\r.farm.v1.HereR\x04here\x12(\n" +
 	"\x0ffile_attributes\x18\xad\a \x01(\bR\x0efileAttributes\x12+\n" +
-	"\x11fold_matches_keys\x18\xbd\a \x01(\bR\x0ffoldMatchesKeys\x121\n" +
+	"\x11fold_matches_keys\x18\xbd\a \x01(\bR\x0ffoldMatchesKeys\x12'\n" +
+	"\x0ffold_needs_keys\x18\xa7\x13 \x01(\bR\rfoldNeedsKeys\x121\n" +
 	"\tleftovers\x18\x9d\x13 \x01(\x0e2\x12.farm.v1.LeftoversR\tleftovers\x12\x13\n" +
 	"\x04from\x18\x9e\x13 \x03(\tR\x04from\x12\x1a\n" +
 	"\bfrom_all\x18\x9f\x13 \x03(\tR\afromAll\x12\x15\n" +
@@ -22529,12 +22633,13 @@ const file_farm_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\x1a;\n" +
 	"\rFoldArgsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"H\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"b\n" +
 	"\fJobSignature\x12\x18\n" +
 	"\aresults\x18\x01 \x01(\fR\aresults\x12\x1e\n" +
 	"\n" +
 	"parameters\x18\x02 \x03(\tR\n" +
-	"parameters\"\xa0\x01\n" +
+	"parameters\x12\x18\n" +
+	"\acolumns\x18\x03 \x01(\fR\acolumns\"\xa0\x01\n" +
 	"\x04Here\x12'\n" +
 	"\x06folder\x18\x01 \x01(\v2\x0f.farm.v1.FileIDR\x06folder\x12#\n" +
 	"\x04mark\x18\x02 \x01(\v2\x0f.farm.v1.FileIDR\x04mark\x12\x12\n" +
@@ -22573,7 +22678,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x03run\x18\xfe\b \x01(\tR\x03run\"4\n" +
 	"\fListFailures\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12\x12\n" +
-	"\x04from\x18\x02 \x01(\x04R\x04from\"\xb8\x01\n" +
+	"\x04from\x18\x02 \x01(\x04R\x04from\"\xdf\x01\n" +
 	"\bRetryJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05round\x18\x02 \x01(\x04R\x05round\x12\x17\n" +
@@ -22581,7 +22686,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x04cpus\x18\xcc\x03 \x01(\rR\x04cpus\x12\x17\n" +
 	"\x06memory\x18\xcd\x03 \x01(\x03R\x06memory\x12\x19\n" +
 	"\atimeout\x18\xa0\x06 \x01(\x03R\atimeout\x12$\n" +
-	"\rleast_timeout\x18\x88\t \x01(\x03R\fleastTimeout\"Q\n" +
+	"\rleast_timeout\x18\x88\t \x01(\x03R\fleastTimeout\x12%\n" +
+	"\x0efold_any_order\x18\x89\t \x01(\bR\ffoldAnyOrder\"Q\n" +
 	"\tJobLimits\x12\x18\n" +
 	"\atimeout\x18\x01 \x01(\x03R\atimeout\x12\x12\n" +
 	"\x04cpus\x18\x02 \x01(\rR\x04cpus\x12\x16\n" +
@@ -22601,7 +22707,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x04undo\x18\x02 \x01(\bR\x04undo\"$\n" +
 	"\n" +
 	"StopWorker\x12\x16\n" +
-	"\x06worker\x18\x01 \x01(\tR\x06worker\"\x8c\x15\n" +
+	"\x06worker\x18\x01 \x01(\tR\x06worker\"\xad\x15\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -22633,7 +22739,9 @@ const file_farm_proto_rawDesc = "" +
 	"\x05order\x18\x13 \x01(\x04R\x05order\x12\x16\n" +
 	"\x06inputs\x182 \x03(\fR\x06inputs\x12\x17\n" +
 	"\x06fitted\x18\xea\f \x03(\fR\x06fitted\x12\x14\n" +
-	"\x05first\x183 \x01(\x04R\x05first\x12+\n" +
+	"\x05first\x183 \x01(\x04R\x05first\x12\x1f\n" +
+	"\vinput_count\x185 \x01(\x04R\n" +
+	"inputCount\x12+\n" +
 	"\x06failed\x184 \x03(\v2\x13.farm.v1.InputErrorR\x06failed\x12$\n" +
 	"\rvalue_missing\x18\x99\x01 \x01(\tR\fvalueMissing\x12 \n" +
 	"\vvalue_shown\x18\x9a\x01 \x01(\fR\n" +
@@ -23415,7 +23523,7 @@ const file_farm_proto_rawDesc = "" +
 	"AttemptRef\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x18\n" +
-	"\aversion\x18( \x01(\x04R\aversion\"\xa1\b\n" +
+	"\aversion\x18( \x01(\x04R\aversion\"\xbf\b\n" +
 	"\bComplete\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x14\n" +
@@ -23450,7 +23558,8 @@ const file_farm_proto_rawDesc = "" +
 	"\bshortage\x18\xd8\t \x01(\tR\bshortage\x12\x15\n" +
 	"\x05notes\x18\xec\t \x03(\fR\x05notes\x12\x1d\n" +
 	"\toversized\x18\xed\t \x01(\bR\toversized\x12!\n" +
-	"\vundraftable\x18\xee\t \x01(\bR\vundraftableJ\x04\b'\x10(R\astoring\"\x96\x01\n" +
+	"\vundraftable\x18\xee\t \x01(\bR\vundraftable\x12\x1c\n" +
+	"\tfolded_to\x18\xef\t \x01(\x04R\bfoldedToJ\x04\b'\x10(R\astoring\"\x96\x01\n" +
 	"\tCondition\x12\x14\n" +
 	"\x05guard\x18\x01 \x01(\x06R\x05guard\x12\x19\n" +
 	"\bguard_in\x18\x02 \x01(\tR\aguardIn\x12\x18\n" +
@@ -23526,7 +23635,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05lease\x18\x01 \x01(\x03R\x05lease\x12\x12\n" +
 	"\x04beat\x18\x02 \x01(\x03R\x04beat\x12!\n" +
 	"\fbundle_bytes\x18\x03 \x01(\x03R\vbundleBytes\x12\x18\n" +
-	"\adrained\x18\x04 \x01(\bR\adrained\"\xaf\f\n" +
+	"\adrained\x18\x04 \x01(\bR\adrained\"\xd9\f\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x1c\n" +
@@ -23584,11 +23693,12 @@ const file_farm_proto_rawDesc = "" +
 	"guestSlots\x12#\n" +
 	"\rstretch_slots\x18o \x01(\rR\fstretchSlots\x12+\n" +
 	"\x11default_file_room\x18\xf6\x0e \x01(\x04R\x0fdefaultFileRoom\x12$\n" +
-	"\x05feeds\x18\xf7\x0e \x03(\v2\r.farm.v1.FeedR\x05feeds\x12!\n" +
+	"\x05feeds\x18\xf7\x0e \x03(\v2\r.farm.v1.FeedR\x05feeds\x12(\n" +
+	"\afurther\x18\x80\x0f \x01(\v2\r.farm.v1.FeedR\afurther\x12!\n" +
 	"\fmay_cut_long\x18\xfd\x0e \x01(\bR\n" +
 	"mayCutLongJ\x06\b\x8c\x01\x10\x8d\x01J\x06\b\xa1\x01\x10\xa2\x01J\x06\b\xb8\x03\x10\xb9\x03J\x06\b\xd8\x04\x10\xd9\x04J\x06\b\xb2\x05\x10\xb3\x05J\x06\b\x80\n" +
 	"\x10\x81\n" +
-	"J\x06\b\xe8\f\x10\xe9\fJ\x06\b\x87\r\x10\x88\rJ\x06\b\x88\x0e\x10\x89\x0eJ\x06\b\xed\x0e\x10\xee\x0e\"\xbb\x01\n" +
+	"J\x06\b\xe8\f\x10\xe9\fJ\x06\b\x87\r\x10\x88\rJ\x06\b\x88\x0e\x10\x89\x0eJ\x06\b\xed\x0e\x10\xee\x0e\"\xe9\x01\n" +
 	"\x04Feed\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12\x18\n" +
 	"\acreated\x18\x02 \x01(\x03R\acreated\x12\x10\n" +
@@ -23596,7 +23706,9 @@ const file_farm_proto_rawDesc = "" +
 	"\x06shared\x18\x04 \x01(\bR\x06shared\x12\x14\n" +
 	"\x05first\x18\x05 \x01(\x04R\x05first\x12\x14\n" +
 	"\x05count\x18\x06 \x01(\x04R\x05count\x121\n" +
-	"\bproducts\x18\a \x03(\v2\x15.farm.v1.ProductRangeR\bproducts\"\xc4\x02\n" +
+	"\bproducts\x18\a \x03(\v2\x15.farm.v1.ProductRangeR\bproducts\x12\x14\n" +
+	"\x05stops\x18\b \x03(\x04R\x05stops\x12\x16\n" +
+	"\x06resets\x18\t \x01(\bR\x06resets\"\xc4\x02\n" +
 	"\fProductRange\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\rR\x05count\x12(\n" +
 	"\x05error\x18\x02 \x01(\v2\x12.farm.v1.TaskErrorR\x05error\x12*\n" +
@@ -23606,8 +23718,9 @@ const file_farm_proto_rawDesc = "" +
 	"\apartial\x18\x06 \x01(\bR\apartial\x12\x1b\n" +
 	"\tis_output\x18\a \x01(\bR\bisOutput\x12'\n" +
 	"\x05files\x18\b \x01(\v2\x11.farm.v1.ManifestR\x05files\x12\x1c\n" +
-	"\tdiscarded\x18\t \x01(\tR\tdiscarded\"\x80\x01\n" +
-	"\x0eProductRequest\x12\x16\n" +
+	"\tdiscarded\x18\t \x01(\tR\tdiscarded\"\x92\x01\n" +
+	"\x0eProductRequest\x12\x10\n" +
+	"\x03end\x18\x14 \x01(\x04R\x03end\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
 	"\x04task\x18\x02 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x03 \x01(\rR\aattempt\x12\x12\n" +
@@ -24592,94 +24705,95 @@ var file_farm_proto_depIdxs = []int32{
 	169, // 299: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
 	185, // 300: farm.v1.Assign.step:type_name -> farm.v1.StepPlace
 	181, // 301: farm.v1.Assign.feeds:type_name -> farm.v1.Feed
-	182, // 302: farm.v1.Feed.products:type_name -> farm.v1.ProductRange
-	83,  // 303: farm.v1.ProductRange.error:type_name -> farm.v1.TaskError
-	84,  // 304: farm.v1.ProductRange.results:type_name -> farm.v1.Outcome
-	168, // 305: farm.v1.ProductRange.large_result:type_name -> farm.v1.Manifest
-	168, // 306: farm.v1.ProductRange.files:type_name -> farm.v1.Manifest
-	182, // 307: farm.v1.ProductReply.products:type_name -> farm.v1.ProductRange
-	168, // 308: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	167, // 309: farm.v1.Load.items:type_name -> farm.v1.Item
-	192, // 310: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	164, // 311: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	193, // 312: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	167, // 313: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	193, // 314: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	195, // 315: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	50,  // 316: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	167, // 317: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	194, // 318: farm.v1.Commit.access:type_name -> farm.v1.Access
-	49,  // 319: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	193, // 320: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	193, // 321: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	199, // 322: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	112, // 323: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	10,  // 324: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	200, // 325: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	200, // 326: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	10,  // 327: farm.v1.StoreLoopsReply.error:type_name -> farm.v1.Error
-	10,  // 328: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	211, // 329: farm.v1.Security.token:type_name -> farm.v1.Token
-	211, // 330: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	211, // 331: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	220, // 332: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	15,  // 333: farm.v1.OpenStep.task:type_name -> farm.v1.Submit
-	5,   // 334: farm.v1.ChangeStep.change:type_name -> farm.v1.ChangeStep.Change
-	230, // 335: farm.v1.GetStep.journal:type_name -> farm.v1.JournalQuery
-	232, // 336: farm.v1.LoopJournal.output:type_name -> farm.v1.LoopEntry
-	233, // 337: farm.v1.LoopJournal.files:type_name -> farm.v1.LoopFiles
-	168, // 338: farm.v1.LoopFiles.files:type_name -> farm.v1.Manifest
-	232, // 339: farm.v1.Step.warnings:type_name -> farm.v1.LoopEntry
-	231, // 340: farm.v1.Step.journal:type_name -> farm.v1.LoopJournal
-	247, // 341: farm.v1.Step.obstacles:type_name -> farm.v1.Step.ObstaclesEntry
-	81,  // 342: farm.v1.Step.failed:type_name -> farm.v1.Task
-	235, // 343: farm.v1.LoopList.loops:type_name -> farm.v1.Step
-	235, // 344: farm.v1.LoopList.finished:type_name -> farm.v1.Step
-	6,   // 345: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	8,   // 346: farm.v1.Farm.One:input_type -> farm.v1.Call
-	146, // 347: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	225, // 348: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	150, // 349: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	161, // 350: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	163, // 351: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	171, // 352: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	173, // 353: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	175, // 354: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	137, // 355: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
-	175, // 356: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
-	139, // 357: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
-	141, // 358: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
-	201, // 359: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	202, // 360: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	206, // 361: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	203, // 362: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	204, // 363: farm.v1.Peers.StoreLoops:input_type -> farm.v1.StoreLoopsRequest
-	208, // 364: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	7,   // 365: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	9,   // 366: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	147, // 367: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	226, // 368: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	177, // 369: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	162, // 370: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	163, // 371: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	172, // 372: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	174, // 373: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	176, // 374: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	138, // 375: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
-	176, // 376: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
-	140, // 377: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
-	142, // 378: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
-	135, // 379: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	207, // 380: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	207, // 381: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	207, // 382: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	205, // 383: farm.v1.Peers.StoreLoops:output_type -> farm.v1.StoreLoopsReply
-	209, // 384: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	365, // [365:385] is the sub-list for method output_type
-	345, // [345:365] is the sub-list for method input_type
-	345, // [345:345] is the sub-list for extension type_name
-	345, // [345:345] is the sub-list for extension extendee
-	0,   // [0:345] is the sub-list for field type_name
+	181, // 302: farm.v1.Assign.further:type_name -> farm.v1.Feed
+	182, // 303: farm.v1.Feed.products:type_name -> farm.v1.ProductRange
+	83,  // 304: farm.v1.ProductRange.error:type_name -> farm.v1.TaskError
+	84,  // 305: farm.v1.ProductRange.results:type_name -> farm.v1.Outcome
+	168, // 306: farm.v1.ProductRange.large_result:type_name -> farm.v1.Manifest
+	168, // 307: farm.v1.ProductRange.files:type_name -> farm.v1.Manifest
+	182, // 308: farm.v1.ProductReply.products:type_name -> farm.v1.ProductRange
+	168, // 309: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	167, // 310: farm.v1.Load.items:type_name -> farm.v1.Item
+	192, // 311: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	164, // 312: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	193, // 313: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	167, // 314: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	193, // 315: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	195, // 316: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	50,  // 317: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	167, // 318: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	194, // 319: farm.v1.Commit.access:type_name -> farm.v1.Access
+	49,  // 320: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	193, // 321: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	193, // 322: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	199, // 323: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	112, // 324: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	10,  // 325: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	200, // 326: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	200, // 327: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	10,  // 328: farm.v1.StoreLoopsReply.error:type_name -> farm.v1.Error
+	10,  // 329: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	211, // 330: farm.v1.Security.token:type_name -> farm.v1.Token
+	211, // 331: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	211, // 332: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	220, // 333: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	15,  // 334: farm.v1.OpenStep.task:type_name -> farm.v1.Submit
+	5,   // 335: farm.v1.ChangeStep.change:type_name -> farm.v1.ChangeStep.Change
+	230, // 336: farm.v1.GetStep.journal:type_name -> farm.v1.JournalQuery
+	232, // 337: farm.v1.LoopJournal.output:type_name -> farm.v1.LoopEntry
+	233, // 338: farm.v1.LoopJournal.files:type_name -> farm.v1.LoopFiles
+	168, // 339: farm.v1.LoopFiles.files:type_name -> farm.v1.Manifest
+	232, // 340: farm.v1.Step.warnings:type_name -> farm.v1.LoopEntry
+	231, // 341: farm.v1.Step.journal:type_name -> farm.v1.LoopJournal
+	247, // 342: farm.v1.Step.obstacles:type_name -> farm.v1.Step.ObstaclesEntry
+	81,  // 343: farm.v1.Step.failed:type_name -> farm.v1.Task
+	235, // 344: farm.v1.LoopList.loops:type_name -> farm.v1.Step
+	235, // 345: farm.v1.LoopList.finished:type_name -> farm.v1.Step
+	6,   // 346: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	8,   // 347: farm.v1.Farm.One:input_type -> farm.v1.Call
+	146, // 348: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	225, // 349: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	150, // 350: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	161, // 351: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	163, // 352: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	171, // 353: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	173, // 354: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	175, // 355: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	137, // 356: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
+	175, // 357: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
+	139, // 358: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
+	141, // 359: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
+	201, // 360: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	202, // 361: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	206, // 362: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	203, // 363: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	204, // 364: farm.v1.Peers.StoreLoops:input_type -> farm.v1.StoreLoopsRequest
+	208, // 365: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	7,   // 366: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	9,   // 367: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	147, // 368: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	226, // 369: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	177, // 370: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	162, // 371: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	163, // 372: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	172, // 373: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	174, // 374: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	176, // 375: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	138, // 376: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
+	176, // 377: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
+	140, // 378: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
+	142, // 379: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
+	135, // 380: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	207, // 381: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	207, // 382: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	207, // 383: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	205, // 384: farm.v1.Peers.StoreLoops:output_type -> farm.v1.StoreLoopsReply
+	209, // 385: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	366, // [366:386] is the sub-list for method output_type
+	346, // [346:366] is the sub-list for method input_type
+	346, // [346:346] is the sub-list for extension type_name
+	346, // [346:346] is the sub-list for extension extendee
+	0,   // [0:346] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }

@@ -179,7 +179,7 @@ func TestJSONOfAVariableHasItsData(t *testing.T) {
 		{&track{point: point{1, 2}, marks: map[point]*closed{{3, 4}: {5}}, total: *big.NewInt(6)},
 			`{"x":1,"y":2,"Name":"","marks":[[{"x":3,"y":4},{"digits":5}]],"total":6}`, ""},
 		{twice{1, 2}, `{"Total":1}`, "value.total has data"},
-		{rand.NewPCG(1, 2), `{}`, "only {}"},
+		{rand.NewPCG(1, 2), `{}`, "JSON cannot show"},
 	} {
 		items := declare(t, namespace.Items{}, "v", c.stored)
 		at, err := namespace.LocateValue(items, "v")

@@ -183,14 +183,17 @@ type Run struct {
 	// parameter's type.
 	Strict bool `json:"strict,omitempty"`
 	// Fit adapts the inputs to the parameters of the function, so that the key unit_price fills the
-	// field UnitPrice. A fold sets it together with Last. Fit then adapts only keys, and the run
-	// fails if an input has both a key without a field and a field without a key.
+	// field UnitPrice.
 	Fit bool `json:"fit,omitempty"`
 	// Fold means that the results become inputs of a fold. So a result whose JSON is not exact is
 	// also returned as CallResult.Encoded.
 	Fold bool `json:"fold,omitempty"`
-	// Last keeps only the result of the last input.
-	Last bool `json:"last,omitempty"`
+	// Last means that the function is a fold. Its inputs are results, and only the result of its last
+	// call is kept. With NeedsKeys, an input must have a key for each field that is not optional.
+	Last      bool `json:"last,omitempty"`
+	NeedsKeys bool `json:"needsKeys,omitempty"`
+	// Lean lets the run return RunResult.LeanResults, which take much less memory.
+	Lean bool `json:"lean,omitempty"`
 	// YieldAfter, unless it is 0, lets the run end between two inputs when the calls have taken
 	// this long. It then has results only for the first inputs.
 	YieldAfter time.Duration `json:"yieldAfter,omitempty"`
@@ -234,6 +237,8 @@ type RunResult struct {
 	// the function returns a single result.
 	Results    []CallResult `json:"results,omitempty"`
 	ResultType string       `json:"resultType,omitempty"`
+	// LeanResults replaces Results if Run.Lean is set, and each result has nothing but its JSON.
+	LeanResults [][]byte `json:"leanResults,omitempty"`
 	// Submissions are the tasks that the code submitted, in order. The caller must apply them
 	// together with Delta, or neither.
 	Submissions []Submission `json:"submissions,omitempty"`
@@ -249,6 +254,6 @@ type CallResult struct {
 	Encoded []byte `json:"encoded,omitempty"`
 	// Exact is like RunResult.Exact. It is empty if Encoded is set.
 	Exact   []byte `json:"exact,omitempty"`
-	Missing string `json:"missing,omitempty"` // reason why a result has no JSON
+	Missing string `json:"missing,omitempty"` // reason why a result has no JSON, or why its JSON lacks data
 	Error   string `json:"error,omitempty"`
 }

@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -151,7 +152,9 @@ func answerRequests(newEngine func(host) engine, limits childLimits, denied []st
 			req.allotment.useProcessors(usualProcessors)
 		}
 		ctx, cancel := context.WithCancel(context.Background())
-		conn.lastInput = time.Now()
+		if len(req.inputs) > 1 {
+			conn.beginInputInterval()
+		}
 		conn.requestStarted(cancel)
 		gauge.Begin(cmp.Or(req.allotment.memory, limits.memory), req.storedBytes)
 		gauge.Limit(req.heapGoal)
@@ -276,7 +279,8 @@ type connection struct {
 	largeItems map[string][]byte // items of the next request
 	heapGoals  chan int64        // gets the content of each frameHeapGoal
 
-	lastInput time.Time // time of the request, or of the last frameNextInput
+	inputTimer *time.Timer // can be nil
+	inputIsDue atomic.Bool // inputInterval has passed since the request, or since the last frameNextInput
 
 	mu       sync.Mutex         // guards cancel, watching and hasTimer
 	cancel   context.CancelFunc // cancels the running request; nil between requests

@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 
 	"google.golang.org/protobuf/proto"
 
 	"farm/internal/agent"
 	"farm/internal/api"
-	"farm/internal/api/bulk"
 	"farm/internal/base/failpoint"
 	"farm/internal/base/memory/headroom"
 	"farm/internal/chunk"
@@ -50,12 +50,32 @@ const maxDeltaWithoutParts = 1 << 20
 // the results of the tasks on which a cell depends. If the attempt is interrupted or a fetch fails
 // for good, ready is false and res is the attempt's result.
 func (e *cellExecutor) fetchInputs(p *process, cr *childRequest) (res result, ready bool) {
-	assign := cr.attempt.Assign
-	if len(assign.Feeds) > 0 { // a task in a pipeline
-		if res, ok := e.fetchProducts(p, cr); !ok {
-			return res, false
-		}
+	res, ready = e.fetchLarge(p, cr)
+	if !ready || len(cr.attempt.Assign.Feeds) == 0 {
+		return res, ready
 	}
+	fetch := e.fetchProducts
+	if cr.attempt.Assign.Fold {
+		fetch = e.fetchFurther
+	}
+	err := fetch(cr)
+	if err == nil {
+		return res, true
+	}
+	if reason := p.link.End(); reason != subprocess.NotInterrupted {
+		return result{interruption: reason}, false
+	}
+	if headroom.IsRefusal(err) {
+		return p.failForMemory(err, beforeCode), false
+	}
+	const permanent = false
+	failure := cmp.Or(runner.Blame(err), outcome.FailureOf(outcome.Internal, err, permanent))
+	return result{response: &response{failure: failure}}, false
+}
+
+// fetchLarge is the part of fetchInputs for the values whose manifests are in the assignment.
+func (e *cellExecutor) fetchLarge(p *process, cr *childRequest) (res result, ready bool) {
+	assign := cr.attempt.Assign
 	arguments := assign.GetAttached().GetInput()
 	if arguments == nil && assign.LargeResult == nil && len(assign.After) == 0 {
 		return res, true
@@ -91,26 +111,35 @@ func (e *cellExecutor) fetchInputs(p *process, cr *childRequest) (res result, re
 	return res, true
 }
 
-// fetchProducts is fetchInputs for a task in a pipeline, whose inputs are the results of earlier
-// jobs.
-func (e *cellExecutor) fetchProducts(p *process, cr *childRequest) (res result, ready bool) {
+// fetchProducts fetches the inputs of a task in a pipeline, which are the results of earlier jobs.
+func (e *cellExecutor) fetchProducts(cr *childRequest) error {
 	attempt, req := cr.attempt, cr.request
-	products, err := e.Agent.ReadArguments(cr.productsCtx, attempt.Attempt, agent.Wanted{Results: true})
-	if err == nil {
-		req.inputs, req.stage = products.Inputs, &products.Stage
-		req.fitInputs = false
-		attempt.Refused = products.Refused
-		return res, true
+	products, err := e.Agent.ReadArguments(cr.productsCtx, attempt.Attempt, agent.Wanted{Results: true, Exact: true})
+	if err != nil {
+		return err
 	}
-	if reason := p.link.End(); reason != subprocess.NotInterrupted {
-		return result{interruption: reason}, false
+	req.inputs, req.stage = products.Inputs, &products.Stage
+	req.fitInputs = false
+	attempt.Refused = products.Refused
+	return nil
+}
+
+// fetchFurther adds further results of its job to the inputs of a fold.
+func (e *cellExecutor) fetchFurther(cr *childRequest) error {
+	attempt, req := cr.attempt, cr.request
+	further, err := e.Agent.ReadFurther(cr.productsCtx, attempt.Attempt)
+	if err != nil {
+		return err
 	}
-	if headroom.IsRefusal(err) {
-		return p.failForMemory(err, beforeCode), false
+	if len(req.inputs) == 0 {
+		req.firstInput, req.inputType = further.First, further.ResultType
 	}
-	const permanent = false
-	failure := cmp.Or(runner.Blame(err), outcome.FailureOf(outcome.Internal, err, permanent))
-	return result{response: &response{failure: failure}}, false
+	if len(further.Encoded) > 0 { // the list runs parallel to the inputs
+		req.encoded = slices.Concat(req.encoded, make([][]byte, len(req.inputs)-len(req.encoded)), further.Encoded)
+	}
+	req.inputs = slices.Concat(req.inputs, further.Results)
+	req.resetsFold, attempt.FoldedTo = attempt.Assign.Further.Resets, further.End
+	return nil
 }
 
 // fetch fetches a large result or message for a task. It repeats failed transfers. If the attempt
@@ -153,7 +182,5 @@ func (e *cellExecutor) fetchOnce(ctx context.Context, m *api.Manifest, into prot
 	if err != nil {
 		return err
 	}
-	// Decoding copies the data, for which the worker may lack the memory.
-	shortage := headroom.Use(int64(len(data)), func() { err = bulk.Unmarshal(data, into) })
-	return cmp.Or(shortage, err)
+	return transfer.Unmarshal(data, into)
 }

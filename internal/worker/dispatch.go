@@ -332,7 +332,7 @@ func (req *request) addFold(attempt *runner.Attempt) {
 	req.engine, req.defaultEngine = job.GetEngine(), job.GetDefaultEngine()
 	req.inputs, req.encoded, req.inputType = assign.Results, assign.Encoded, assign.ResultType
 	req.firstInput = attempt.Work.First
-	req.fitInputs = job.GetFoldMatchesKeys()
+	req.needsKeys = job.GetFoldNeedsKeys()
 	// Strict concerns the code that decodes the inputs. That is the fold only in a job without a
 	// function.
 	req.strict = job.GetStrict() && !kinds.Of(job.GetKind(), job.GetHandler()).Has(kinds.Code)

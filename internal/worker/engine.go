@@ -142,7 +142,7 @@ func (e *liveEngine) answer(ctx context.Context, req *request) *response {
 	if req.setVariable != "" {
 		return e.setVariable(ctx, req)
 	}
-	if req.isFold && len(req.inputs) == 0 {
+	if req.isFold && len(req.inputs) == 0 && !req.resetsFold {
 		return &response{}
 	}
 	return e.runCell(ctx, req)
@@ -151,7 +151,10 @@ func (e *liveEngine) answer(ctx context.Context, req *request) *response {
 // runCell runs a cell, a message or a fold in the live namespace.
 func (e *liveEngine) runCell(ctx context.Context, req *request) *response {
 	run := e.newRun(req)
-	if req.isFold {
+	if req.isFold && len(req.inputs) == 0 {
+		run.Call = ""
+	}
+	if req.isFold && !req.resetsFold {
 		program, err := e.analyseFold(req)
 		if err != nil {
 			return failureResponse(ctx, req, err)
@@ -196,8 +199,8 @@ func (e *liveEngine) newRun(req *request) namespace.Run {
 		},
 		Source: req.source, Call: req.call, Engine: e.engineFor(req),
 		Imports: req.imports, Omitted: e.omitted,
-		Encoded: req.encoded, InputType: req.inputType, Strict: req.strict, Fit: req.fitInputs,
-		Message: req.isMessage, YieldAfter: req.yieldAfter, Stage: req.stage,
+		Encoded: req.encoded, InputType: req.inputType, Strict: req.strict, Fit: req.fitInputs, NeedsKeys: req.needsKeys,
+		Lean: true, Message: req.isMessage, YieldAfter: req.yieldAfter, Stage: req.stage,
 		Discard: req.namespace == "", // a private namespace keeps no changes
 		Fold:    req.forFold,         // a later task folds the results
 		Last:    req.isFold,          // a fold needs only its last result
@@ -260,7 +263,7 @@ func successResponse(req *request, res namespace.RunResult) *response {
 	if res.Display != "" {
 		resp.valueShown = []byte(res.Display)
 	}
-	resp.results.JSON = slices.Grow(resp.results.JSON, len(res.Results))
+	resp.results.JSON = slices.Grow(res.LeanResults, len(res.Results))
 	for _, inputResult := range res.Results {
 		if inputResult.Error == "" {
 			resp.results.Add(inputResult.JSON, inputResult.Encoded, inputResult.Missing)
@@ -269,7 +272,7 @@ func successResponse(req *request, res namespace.RunResult) *response {
 			resp.results.AddError(inputResult.Error)
 		}
 	}
-	if res.Exact != nil && len(res.Results) == 0 { // the value of a cell without inputs
+	if res.Exact != nil && len(resp.results.JSON) == 0 { // the value of a cell without inputs
 		resp.results.Exact = [][]byte{res.Exact}
 	}
 	if resp.results.Size() > outcome.MaxLargeResults { // the JSON alone may fit
@@ -416,6 +419,9 @@ func failureResponse(ctx context.Context, req *request, err error) *response {
 		if blamesInput {
 			failure.Message = inputMessage(req, call.Input, call.Err.Error())
 		}
+		if req.isFold && errors.Is(call.Err, namespace.ErrBadValue) { // the same result would never fit
+			failure.Kind, failure.Permanent = outcome.Invalid, true
+		}
 	case errors.As(err, &limit):
 		failure.Stack = limit.Stack
 		failure.Kind, failure.Permanent = outcome.Limit, req.oversized()
@@ -440,7 +446,7 @@ func failureResponse(ctx context.Context, req *request, err error) *response {
 // oversized reports whether the source or the inputs of a request exceed their limits, as they will
 // in each attempt.
 func (req *request) oversized() bool {
-	return len(req.source) > namespace.DefaultMaxSource || len(req.inputs) > namespace.DefaultMaxInputs
+	return len(req.source) > namespace.DefaultMaxSource || (len(req.inputs) > namespace.DefaultMaxInputs && !req.isFold)
 }
 
 // setVariable sets a variable to a JSON value. If that is impossible without an engine, it

@@ -15,11 +15,22 @@ const inputInterval = 5 * time.Millisecond
 
 // nextInput tells the worker that the function is called with another input.
 func (c *connection) nextInput() {
-	if time.Since(c.lastInput) < inputInterval {
+	if !c.inputIsDue.Load() {
 		return
 	}
-	c.lastInput = time.Now()
+	c.beginInputInterval()
 	_ = c.send(frameNextInput, func(b []byte) []byte { return b }) // if this fails, sending the response fails too
+}
+
+// beginInputInterval sets inputIsDue after inputInterval. A timer is much cheaper than a look at the
+// clock for each input.
+func (c *connection) beginInputInterval() {
+	c.inputIsDue.Store(false)
+	if c.inputTimer == nil {
+		c.inputTimer = time.AfterFunc(inputInterval, func() { c.inputIsDue.Store(true) })
+		return
+	}
+	c.inputTimer.Reset(inputInterval)
 }
 
 // timeLimit returns the time for a request whose task has the given timeout, and how often that

@@ -142,6 +142,8 @@ type request struct {
 	isTrial       bool   // a large batch that may get only mapjob.TrialTime; not sent
 	forFold       bool   // the results will be inputs of a fold
 	fitInputs     bool   // adapt the JSON of the inputs to the function's types; see namespace.Run.Fit
+	needsKeys     bool   // see namespace.Run.NeedsKeys
+	resetsFold    bool   // run the whole source of the fold, which gives its variables their initial values
 	strict        bool   // refuse JSON with fields that a type does not have
 	isFold        bool   // this is a fold: load the source only if the namespace does not contain it
 	engine        string // engine for the source and the call; a fold uses it only in an empty namespace
@@ -221,6 +223,8 @@ func (req *request) append(b []byte, g *frame.Gather) []byte {
 	b = wire.AppendBool(b, req.forFold)
 	b = wire.AppendBool(b, req.strict)
 	b = wire.AppendBool(b, req.fitInputs)
+	b = wire.AppendBool(b, req.needsKeys)
+	b = wire.AppendBool(b, req.resetsFold)
 	b = wire.AppendInt(b, int64(req.yieldAfter))
 	b = g.AppendBlobs(b, req.encoded)
 	b = wire.AppendString(b, req.inputType)
@@ -261,6 +265,7 @@ func readRequest(body []byte) (*request, error) {
 	req.isFold, req.isMessage, req.setVariable, req.value = r.Bool(), r.Bool(), r.String(), r.Bytes()
 	req.engine, req.defaultEngine = r.String(), r.String()
 	req.forFold, req.strict, req.fitInputs = r.Bool(), r.Bool(), r.Bool()
+	req.needsKeys, req.resetsFold = r.Bool(), r.Bool()
 	req.yieldAfter = time.Duration(r.Int())
 	req.encoded, req.inputType = frame.ReadBlobs(r), r.String()
 	req.allotment = allotment{cpus: int(r.Int()), memory: r.Int()}

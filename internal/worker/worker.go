@@ -80,7 +80,7 @@ func agentConfig(cfg Setup, allowed parsedAllowance, log *slog.Logger) agent.Con
 		for level := uint64(firstAnnouncedLevel); level <= lastAnnouncedLevel; level++ {
 			c.Has = kinds.WithLevel(c.Has, level)
 		}
-		c.Has = kinds.WithLevel(c.Has, kinds.ProductsLevel)
+		c.Has = kinds.WithLevel(kinds.WithLevel(c.Has, kinds.ProductsLevel), kinds.BlocksLevel)
 	}
 	if cfg.Parts != nil {
 		c.Chunks = crashableParts{cfg.Parts}

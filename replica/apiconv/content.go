@@ -214,7 +214,7 @@ func reuseScheduleBody(old *record.Schedule, cmd *record.PutSchedule) {
 // otherWork returns the names of the properties in which two encoded Work messages differ.
 func otherWork(oldBody, askedBody []byte) []string {
 	var old, asked api.Work
-	if !decodeIfDifferent(oldBody, askedBody, &old, &asked) {
+	if bytes.Equal(oldBody, askedBody) || mapjob.DecodeWork(oldBody, &old) != nil || mapjob.DecodeWork(askedBody, &asked) != nil {
 		return nil
 	}
 	return differenceNames(

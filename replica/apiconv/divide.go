@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/internal/api"
+	"farm/internal/api/bulk"
 	"farm/internal/work/mapjob"
 	"farm/scheduler"
 	"farm/scheduler/record"
@@ -17,7 +18,7 @@ import (
 // smaller tasks, its parts, in three cases:
 //
 //   - Some inputs fail. Each failed input is then retried and reported separately.
-//   - A trial, which is an early attempt of an unusually large batch, does not succeed. The parts
+//   - A trial, which is an early attempt of an unusually large batch, fails as a whole. The parts
 //     then have about the usual size, and no input counts as failed.
 //   - The batch yields: its worker gives back the inputs that it has not started (yield.go).
 //
@@ -92,17 +93,19 @@ func isDivisibleBatch(task *record.Task, work *api.Work) bool {
 // fails, even if the scheduler cannot divide the task now.
 func addPartsForFailure(job *record.Job, task *record.Task, work *api.Work, report *record.Complete) {
 	inputCount := len(work.Inputs)
-	isTrial := mapjob.IsTrial(work, report.Attempt)
-	var outcome api.Outcome // stays empty for a trial, whose inputs are divided evenly
-	if !isTrial {
-		if proto.Unmarshal(report.Outcome, &outcome) != nil {
-			return
-		}
-		// The outcome names the failed inputs, and no retry is left.
-		isFinal := len(outcome.Failed) > 0 && task.Failures >= task.Retries
-		if isFinal && !foldMayStopWithin(job, &outcome, inputCount) {
-			return
-		}
+	var outcome api.Outcome
+	if bulk.Unmarshal(report.Outcome, &outcome) != nil {
+		return
+	}
+	namesFewInputs := len(outcome.Failed) > 0 && len(outcome.Failed) <= mapjob.UsualBatch
+	isTrial := mapjob.IsTrial(work, report.Attempt) && !namesFewInputs
+	if isTrial { // its inputs are divided evenly
+		outcome.Failed = nil
+	}
+	// The outcome names the failed inputs, and no retry is left.
+	isFinal := len(outcome.Failed) > 0 && task.Failures >= task.Retries
+	if isFinal && !foldMayStopWithin(job, &outcome, inputCount) {
+		return
 	}
 	// CutInputs removes all inputs from work, and selectInputs puts one range of them back.
 	selectInputs := mapjob.CutInputs(work)
@@ -137,9 +140,18 @@ func maxPartsOf(emptyBatch *api.Work) int {
 
 // partOf returns the part that runs the inputs which are now in work.
 func partOf(job string, work *api.Work) (record.Part, error) {
-	body, err := proto.MarshalOptions{Deterministic: true}.Marshal(work)
 	span := record.Span{First: work.First, Count: uint64(len(work.Inputs))}
+	body, err := bodyOf(work)
 	return record.Part{ID: mapTaskID(job, work.First), Body: body, Span: span}, err
+}
+
+// bodyOf encodes a batch after its inputs were cut. They form a block again if they came from one.
+func bodyOf(work *api.Work) ([]byte, error) {
+	if work.BlockInputs > 0 {
+		mapjob.Pack(work)
+		defer func() { work.Block = nil }()
+	}
+	return proto.MarshalOptions{Deterministic: true}.Marshal(work)
 }
 
 // addFailedInputs copies the indexes of the failed inputs from the outcome, which the scheduler
@@ -149,7 +161,7 @@ func addFailedInputs(report *record.Complete) {
 	if report.Status == record.Success || report.InputsDone == 0 || proto.Unmarshal(report.Outcome, &outcome) != nil {
 		return
 	}
-	count := min(len(outcome.Failed), mapjob.LargeBatch) // no batch has more inputs
+	count := min(len(outcome.Failed), mapjob.BlockBatch) // no batch has more inputs
 	for _, failed := range outcome.Failed[:count] {
 		report.FailedInputs = append(report.FailedInputs, failed.GetIndex())
 	}

@@ -1,6 +1,7 @@
 package apiconv
 
 import (
+	"slices"
 	"strconv"
 	"testing"
 
@@ -35,7 +36,7 @@ func newTrial(t *testing.T, inputs int) (w *jobWorld, fail func(record.Status, *
 func TestFailedTrialBecomesUsualBatches(t *testing.T) {
 	for _, inputs := range []int{mapjob.UsualBatch + 1, 1000, mapjob.LargeBatch} {
 		for _, status := range []record.Status{record.Failure, record.Permanent, record.Blocked} {
-			for _, o := range []*api.Outcome{{}, {Failed: []*api.InputError{{Index: 7}}}} {
+			for _, o := range []*api.Outcome{{}, {Failed: slices.Repeat([]*api.InputError{{Index: 7}}, mapjob.UsualBatch+1)}} {
 				w, fail := newTrial(t, inputs)
 				fail(status, o)
 				parts := 0

@@ -44,7 +44,7 @@ func addFoldFailure(s *scheduler.State, job *record.Job, foldTask *record.Task, 
 // first element is the task itself, which keeps the last range of results.
 func partsOfFold(s *scheduler.State, job *record.Job, foldTask *record.Task) (parts []record.Part) {
 	batchTask := s.Task(foldTask.FoldOf)
-	if job == nil || batchTask == nil {
+	if job == nil || batchTask == nil || foldTask.IsRefold() {
 		return nil
 	}
 	if s.FoldIsGivenUp(foldTask) { // the fold has never succeeded, so each part would only fail again
@@ -76,7 +76,7 @@ func partsOfFold(s *scheduler.State, job *record.Job, foldTask *record.Task) (pa
 // so that the user can find it.
 func nameFoldedInput(s *scheduler.State, foldTask *record.Task, failure *api.Failure) {
 	batchTask := s.InputOf(foldTask, foldTask.FoldOf)
-	if batchTask == nil {
+	if batchTask == nil || foldTask.IsRefold() { // the error of a refold task names the input
 		return
 	}
 	batch, err := Work(batchTask)

@@ -15,6 +15,7 @@ import (
 	"farm/internal/base/wire"
 	"farm/internal/chunk/transfer"
 	"farm/internal/testutil/seeds"
+	"farm/internal/work/kinds"
 	"farm/scheduler"
 	"farm/scheduler/record"
 )
@@ -48,6 +49,12 @@ func newJobWorld(t *testing.T, seed uint64) *jobWorld {
 
 // newJobWorldAt begins at any level, for tests of the records that an old release has written.
 func newJobWorldAt(t *testing.T, seed, level uint64) *jobWorld {
+	w := newWorldWithoutJob(t, seed, level)
+	w.do(&record.OpenJob{ID: "j", Fold: "f", Ordered: w.ordered})
+	return w
+}
+
+func newWorldWithoutJob(t *testing.T, seed, level uint64) *jobWorld {
 	w := &jobWorld{T: t, incarnation: 1, rnd: rand.New(rand.NewPCG(seed, 0)), records: record.MapRecords{}, bad: map[uint64]bool{}, fatal: map[uint64]bool{}, failed: map[uint64]bool{}}
 	w.runs = map[uint64]int{}
 	w.inputs, w.ordered = 1+w.rnd.Uint64N(40), w.rnd.IntN(3) > 0
@@ -56,14 +63,21 @@ func newJobWorldAt(t *testing.T, seed, level uint64) *jobWorld {
 	}
 	w.load()
 	w.do(&record.RaiseLevel{Level: level})
-	w.do(&record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 3})
-	w.do(&record.OpenJob{ID: "j", Fold: "f", Ordered: w.ordered})
+	w.do(&record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 3, Has: w.has()})
 	return w
 }
 
 // isOld reports whether the world plays release 0.2, which neither counts the inputs of a job nor
 // divides tasks.
 func (w *jobWorld) isOld() bool { return w.Level < record.FloorLevel }
+
+// has returns the capabilities of the worker.
+func (w *jobWorld) has() []string {
+	if w.isOld() {
+		return nil
+	}
+	return []string{kinds.LevelCapability(kinds.BlocksLevel)}
+}
 
 func (w *jobWorld) load() {
 	var err error
@@ -142,6 +156,10 @@ func (w *jobWorld) work() bool {
 		c.Status = record.Stopped
 	case t.FoldOf != "":
 		w.fold(t, c)
+		w.foldFurther(t, c)
+		if c.Status == record.Success && w.Job("j").Plan != nil && !slices.Equal(w.folded, before) { // a worker reports only a change
+			c.Delta.Put = []record.Item{{Key: "v/total", Value: fmt.Append(nil, w.folded)}}
+		}
 	default:
 		w.call(t, c)
 	}
@@ -160,6 +178,9 @@ func (w *jobWorld) work() bool {
 func (w *jobWorld) fold(t *record.Task, c *record.Complete) {
 	var o api.Outcome
 	var a api.Assign
+	if t.IsRefold() { // it has only further results
+		return
+	}
 	if err := proto.Unmarshal(w.Task(t.FoldOf).Outcome, &o); err != nil {
 		w.Fatal(err)
 	}
@@ -167,14 +188,22 @@ func (w *jobWorld) fold(t *record.Task, c *record.Complete) {
 	transfer.FoldInputs(&a, &o, work.FoldPart)
 	for _, r := range a.Results {
 		n, _ := strconv.ParseUint(string(r), 10, 64)
-		if w.unfoldable[n] {
-			c.Status = record.Failure
-			c.Outcome, _ = proto.Marshal(&api.Outcome{Failed: []*api.InputError{{}}})
+		if !w.foldOne(n, c) {
 			return
 		}
-		w.folded = append(w.folded, n)
 	}
 	c.InputsDone = 1
+}
+
+// foldOne folds the result of an input, or else makes the report a failure.
+func (w *jobWorld) foldOne(n uint64, c *record.Complete) (ok bool) {
+	if w.unfoldable[n] {
+		c.Status, c.InputsDone = record.Failure, 0
+		c.Outcome, _ = proto.Marshal(&api.Outcome{Failed: []*api.InputError{{}}})
+		return false
+	}
+	w.folded = append(w.folded, n)
+	return true
 }
 
 // call fills the report of an attempt that returns each input as its result.
@@ -211,7 +240,7 @@ func (w *jobWorld) call(t *record.Task, c *record.Complete) {
 // retry takes one step of a retry, so that other events happen between its steps.
 func (w *jobWorld) retry(resume bool) {
 	if w.pending == nil {
-		w.pending = &Retry{Request: &api.RetryJob{Id: "j", Round: w.Job("j").Round + 1, Resume: resume}}
+		w.pending = &Retry{Request: &api.RetryJob{Id: "j", Round: w.Job("j").Round + 1, Resume: resume, FoldAnyOrder: w.Job("j").Plan == nil}}
 	}
 	for over := false; len(w.steps) == 0 && !over; {
 		w.steps, over, _ = w.pending.NextSteps(w.State)
@@ -249,7 +278,7 @@ func (w *jobWorld) play(steps int) {
 		case x == 22: // the worker is killed
 			w.do(&record.WorkerLost{Worker: "w", Incarnation: w.incarnation})
 			w.incarnation++
-			w.do(&record.WorkerUp{Worker: "w", Incarnation: w.incarnation, Slots: 3})
+			w.do(&record.WorkerUp{Worker: "w", Incarnation: w.incarnation, Slots: 3, Has: w.has()})
 		case x == 21:
 			w.pending, w.steps = nil, nil // the client and the leader die
 		default:

@@ -10,6 +10,7 @@ import (
 	"farm/internal/command/argv"
 	"farm/internal/command/here"
 	"farm/internal/work/kinds"
+	"farm/internal/work/mapjob"
 	"farm/internal/work/names"
 	"farm/scheduler/record"
 )
@@ -36,6 +37,9 @@ func checkKind(req *api.Submit) error {
 	if err := kind.Check(submittedParts(req) | assumed); err != nil {
 		return err
 	}
+	if err := checkBlock(req); err != nil {
+		return err
+	}
 	inClientFolder := kinds.FolderIn(req.Needs) != ""
 	isCommandOfJob := kind.Name == kinds.Command && req.Job != ""
 	switch {
@@ -51,6 +55,15 @@ func checkKind(req *api.Submit) error {
 	return nil
 }
 
+// checkBlock returns an error if a submission has a block that its worker might not open.
+func checkBlock(req *api.Submit) error {
+	isBatchOfMap := req.Job != "" && req.Namespace == "" && req.Work.Divisible
+	if need := kinds.LevelCapability(kinds.BlocksLevel); len(req.Work.Block) > 0 && (!isBatchOfMap || !slices.Contains(req.Needs, need)) {
+		return fmt.Errorf("only a batch of a map that needs %s can have a block", need)
+	}
+	return mapjob.CheckBlock(req.Work)
+}
+
 // submittedParts returns the set of the parts that a submission has.
 func submittedParts(req *api.Submit) kinds.Parts {
 	work := req.Work
@@ -58,7 +71,7 @@ func submittedParts(req *api.Submit) kinds.Parts {
 		kinds.Function.If(work.Call != "") |
 		kinds.Namespace.If(req.Namespace != "") |
 		kinds.Files.If(len(work.Files) > 0) |
-		kinds.Batch.If(len(work.Inputs) > 0) |
+		kinds.Batch.If(mapjob.InputCount(work) > 0) |
 		kinds.HandlerName.If(work.Handler != "") |
 		kinds.Input.If(len(work.Input) > 0) |
 		kinds.Argv.If(len(work.Argv) > 0) |
@@ -84,15 +97,15 @@ func checkProcess(kind *kinds.Kind, req *api.Submit) error {
 	switch work := req.Work; {
 	case req.Namespace != "":
 		return checkMethod(req)
-	case len(work.Inputs) > 1 && (work.KeepFiles || req.Attached.GetInput() != nil):
-		return fmt.Errorf("the task has %d inputs, but one with input files or output files can have only one", len(work.Inputs))
+	case mapjob.InputCount(work) > 1 && (work.KeepFiles || req.Attached.GetInput() != nil):
+		return fmt.Errorf("the task has %d inputs, but one with input files or output files can have only one", mapjob.InputCount(work))
 	case len(work.Folders) > argv.MaxFolders:
 		return fmt.Errorf("the task names %d folders, the limit is %d", len(work.Folders), argv.MaxFolders)
 	case !kind.Has(kinds.Executables): // a command; the later cases are for programs
 		return cmp.Or(argv.Check(work.Argv), argv.CheckEnv(work.Env), argv.CheckNames(work.Exported), checkNotHidden(work.Env))
 	case work.Call != "" && len(work.Argv) > 0:
 		return fmt.Errorf("the task calls the function %s, so it cannot have arguments for the function main", names.Quote(work.Call))
-	case work.Call == "" && len(work.Inputs) > 0:
+	case work.Call == "" && mapjob.InputCount(work) > 0:
 		return errors.New("the task has inputs, but names no function of its program")
 	}
 	// The Argv of a program lacks the name with which a command line begins.

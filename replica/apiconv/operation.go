@@ -13,6 +13,7 @@ import (
 	"farm/internal/work/nsimport"
 	"farm/scheduler"
 	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // OperationOf turns a call of a client into an Operation, which a node runs in three steps: it
@@ -253,10 +254,11 @@ func ShowJob(id string) View {
 func openJob(req *api.OpenJob) *Operation {
 	// The reply compares the existing job with the command, so both functions share it.
 	cmd := &record.OpenJob{ID: req.Id, Fold: req.Spec.GetFoldNamespace(), Earlier: earlierJobs(req.Spec)}
-	command := func(*scheduler.State, int64) (record.Command, error) {
+	command := func(s *scheduler.State, _ int64) (record.Command, error) {
 		if err := completeOpenJob(cmd, req.Spec); err != nil {
 			return nil, err
 		}
+		cmd.PlansFold = cmd.Ordered && s.Level >= since.PlannedFolds
 		return cmd, nil
 	}
 	view := func(s *scheduler.State) *api.Reply {
@@ -304,8 +306,6 @@ func specToStore(spec *api.JobSpec) *api.JobSpec {
 	}
 	stored := proto.CloneOf(spec)
 	stored.Attached = nil // the command has the manifests in a field of its own
-	// A new fold matches the JSON keys of results like those of inputs. A job of release 0.11 lacks
-	// the flag, so that its total does not change.
 	stored.FoldMatchesKeys = hasFold
 	return stored
 }

@@ -113,7 +113,7 @@ func PipelineRetries(s *scheduler.State, req *api.RetryJob, token *record.Token)
 		if member.LacksEnd() { // it may lack inputs, so only its client can continue it
 			continue
 		}
-		request := &api.RetryJob{}
+		request := &api.RetryJob{FoldAnyOrder: req.FoldAnyOrder}
 		if member.Precedes { // an earlier job, which gets the new limits too
 			request = proto.CloneOf(req)
 		}

@@ -5,8 +5,6 @@ import (
 	"strings"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"farm/internal/api"
 	"farm/internal/work/kinds"
 	"farm/internal/work/mapjob"
@@ -143,7 +141,7 @@ func replacementsFor(task *record.Task, round uint64) ([]record.Replacement, err
 	var replacements []record.Replacement
 	for _, i := range inputsWithoutResult(Task(task), inputCount) {
 		selectInputs(i, i+1)
-		body, err := proto.Marshal(work)
+		body, err := bodyOf(work)
 		if err != nil {
 			return nil, err
 		}

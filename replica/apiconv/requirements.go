@@ -2,6 +2,7 @@ package apiconv
 
 import (
 	"farm/internal/api"
+	"farm/internal/work/mapjob"
 	"farm/internal/work/resources"
 	"farm/scheduler/record"
 )
@@ -16,7 +17,7 @@ func requirementsOf(req *api.Submit) *record.Requirements {
 		return nil
 	}
 	r := &record.Requirements{Amounts: asked.Clone(), Duration: req.Duration}
-	return r.ForInputs(uint64(len(req.Work.Inputs)))
+	return r.ForInputs(uint64(mapjob.InputCount(req.Work)))
 }
 
 // addRequirements is the inverse of requirementsOf: it adds requirements, which can be nil, to a

@@ -30,6 +30,9 @@ const listedPerRead = 1_024
 type Retry struct {
 	Request *api.RetryJob
 
+	order   orderCheck
+	refolds bool // the job must fold all its results again
+
 	nextOrder uint64       // Task.Order at which the reading of the list continues
 	collected []listedTask // the tasks that were read so far, while the list is being read
 	pending   []listedTask // the sorted tasks that are left to handle, after the whole list was read
@@ -55,15 +58,19 @@ func (r *Retry) NextSteps(s *scheduler.State) (steps []*record.Replace, done boo
 	if req.Timeout < 0 {
 		return nil, true, ErrorReply(api.Code_INVALID, "the timeout %v is negative", time.Duration(req.Timeout)).Error
 	}
-	if req.Round > job.Round { // the round of the request has not begun yet
-		switch {
-		case job.LacksEnd() && !req.Resume: // only a client that sends the remaining inputs can continue
-			return nil, true, ErrorReply(api.Code_CONFLICT, "%s", explainMissingEnd(job)).Error
-		case job.Cancelled || job.Resuming: // Resuming: an earlier retry still brings back cancelled tasks
-			return resumeCommands(s, req, job), false, nil
-		case req.Resume: // the request only asks to continue a cancelled job, and this one is not cancelled
-			return nil, true, nil
-		}
+	isNewRound := req.Round > job.Round
+	resumes := isNewRound && (job.Cancelled || job.Resuming) // Resuming: an earlier retry still brings back cancelled tasks
+	switch {
+	case isNewRound && job.LacksEnd() && !req.Resume: // only a client that sends the remaining inputs can continue
+		return nil, true, ErrorReply(api.Code_CONFLICT, "%s", explainMissingEnd(job)).Error
+	case isNewRound && req.Resume && !resumes: // the request only asks to continue a cancelled job
+		return nil, true, nil
+	}
+	if isDecided, refusal := r.planFold(s, job); !isDecided || refusal != nil {
+		return nil, isDecided, refusal
+	}
+	if resumes {
+		return resumeCommands(s, req, job), false, nil
 	}
 	tasks, done := r.nextTasks(s, job)
 	for _, task := range tasks {
@@ -71,7 +78,13 @@ func (r *Retry) NextSteps(s *scheduler.State) (steps []*record.Replace, done boo
 		if err != nil {
 			return nil, true, ErrorReply(api.Code_INVALID, "%v", err).Error
 		}
+		if r.refolds && task.FoldOf != "" && task.State == record.Failed { // a refold task takes its results
+			cmds = []*record.Replace{replaceWithoutItems(req, task)}
+		}
 		steps = append(steps, cmds...)
+	}
+	for _, cmd := range steps {
+		cmd.Refolds = r.refolds
 	}
 	return steps, done, nil
 }

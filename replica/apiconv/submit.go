@@ -10,6 +10,7 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/work/kinds"
+	"farm/internal/work/mapjob"
 	"farm/internal/work/names"
 	"farm/internal/work/taskopts"
 	"farm/scheduler"
@@ -56,7 +57,7 @@ func Submit(req *api.Submit) (*record.Submit, error) {
 		}
 	}
 	if req.Job != "" {
-		cmd.Inputs = uint64(max(len(req.Work.Inputs), 1)) // a task without a list of inputs counts as one
+		cmd.Inputs = uint64(max(mapjob.InputCount(req.Work), 1)) // a task without a list of inputs counts as one
 	}
 	return cmd, nil
 }
@@ -65,7 +66,7 @@ func Submit(req *api.Submit) (*record.Submit, error) {
 // or if its job folds results in the order of the inputs.
 func AddMapSpan(s *scheduler.State, cmd *record.Submit, work *api.Work) {
 	job := s.Job(cmd.Job)
-	inputCount := len(mapInputs(work))
+	inputCount := max(len(mapInputs(work)), mapjob.InputCount(work))
 	// The IDs of a map's tasks begin with the ID of the job.
 	hasPositions := job != nil && (job.Ordered || strings.HasPrefix(cmd.ID, cmd.Job))
 	if !hasPositions || inputCount == 0 {

@@ -11,6 +11,7 @@ import (
 	"farm/internal/api/bulk"
 	"farm/internal/chunk/transfer"
 	"farm/internal/work/kinds"
+	"farm/internal/work/mapjob"
 	"farm/internal/work/warning"
 	"farm/internal/work/warning/caution"
 	"farm/scheduler"
@@ -35,6 +36,7 @@ func Task(task *record.Task) *api.Task {
 	if task.State.Final() && task.Attempt == 0 { // the task has ended before its first attempt
 		desc.UnusedStart = task.NotBefore
 	}
+	desc.InputCount = task.Span().Count
 	desc.Cpu, desc.PeakMemory = usageFigures(task.Usage)
 
 	var outcome api.Outcome
@@ -229,7 +231,7 @@ func joinOutput(beginning, end []byte, total uint64) []byte {
 // Work decodes the work of a task.
 func Work(task *record.Task) (*api.Work, error) {
 	work := &api.Work{}
-	if err := bulk.Unmarshal(task.ReadBody(), work); err != nil {
+	if err := mapjob.DecodeWork(task.ReadBody(), work); err != nil {
 		return nil, fmt.Errorf("cannot read the work of task %s: %w", task.ID, err)
 	}
 	return work, nil
@@ -273,13 +275,13 @@ func forbidsRetry(task *record.Task) bool {
 }
 
 // Outcome returns the stored form of a report's outcome. It adds two fields from the report if they
-// fit: a batch gets its duration (Took), because a map chooses the size of its next batches by it.
+// fit: a batch gets its duration (Took), by which a map tells whether its inputs are quick.
 // A permanent failure gets the flag Permanent, which forbidsRetry reads.
 func Outcome(report *api.Complete) ([]byte, error) {
 	const addedBytes = 16 // enough for both fields
 	isPermanent := report.Ending == api.Ending_PERMANENT && report.Outcome != nil
 	var took int64
-	if len(report.Outcome.GetResults()) > 0 {
+	if len(report.Outcome.GetResults()) > 0 || (report.LargeResult != nil && report.Done > 0) {
 		took = report.Took
 	}
 	encoded, err := proto.Marshal(report.Outcome)

@@ -93,6 +93,7 @@ func describeWork(task *record.Task, job *record.Job) (*api.TaskWork, error) {
 	if kind.Has(kinds.KeptFiles) { // the job can decide whether the created files are kept
 		work.Leftovers = cmp.Or(work.Leftovers, spec.Leftovers)
 	}
+	work.BlockInputs = 0
 	work.Inputs, work.Originals = mapjob.GivenInputs(work), nil // show the inputs as the user gave them
 	return desc, nil
 }

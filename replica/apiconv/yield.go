@@ -54,8 +54,13 @@ func addYieldedParts(s *scheduler.State, job *record.Job, work *api.Work, yield 
 	// CutInputs removes all inputs from work, and selectInputs puts one range of them back.
 	selectInputs := mapjob.CutInputs(work)
 	// The first part is the batch itself, with its started inputs. The other parts are new tasks.
-	newTasks := min(wantedTaskCount(s, job), maxPartsOf(work)-1)
-	bounds := yieldBounds(started, inputCount, newTasks)
+	wanted := wantedTaskCount(s, job)
+	// Each yield logs its inputs again, so make parts that end in time at the speed of this batch.
+	inTime := 0
+	if started > 1 { // a single slow input tells little about the others
+		inTime = 2 * int(yield.Unstarted) / started
+	}
+	bounds := yieldBounds(started, inputCount, wanted/2, min(max(wanted, inTime), maxPartsOf(work)-1))
 	for i := range len(bounds) - 1 {
 		selectInputs(bounds[i], bounds[i+1])
 		part, err := partOf(job.ID, work)
@@ -82,11 +87,11 @@ func wantedTaskCount(s *scheduler.State, job *record.Job) int {
 // yieldBounds returns the index of the first input of each part, followed by inputCount. The first
 // part has the started inputs, and at most newTasks parts follow.
 //
-// Slow inputs tend to be neighbours, and the last started one was probably slow. So the first half
-// of the new tasks get one input each, and the others share the remaining inputs evenly.
-func yieldBounds(started, inputCount, newTasks int) []int {
+// Slow inputs tend to be neighbours, and the last started one was probably slow. So the first
+// singleTasks new tasks, but at most half, get one input each, and the others share the remaining inputs evenly.
+func yieldBounds(started, inputCount, singleTasks, newTasks int) []int {
 	newTasks = min(newTasks, inputCount-started)
-	singleTasks := newTasks / 2
+	singleTasks = min(singleTasks, newTasks/2)
 	bounds := []int{0}
 	for i := range singleTasks {
 		bounds = append(bounds, started+i)

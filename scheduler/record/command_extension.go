@@ -29,7 +29,10 @@ const (
 	extDefaultSpace = 30 // Complete.DefaultSpace
 	extNaming       = 36 // Submit.Naming
 	extEarlier      = 37 // OpenJob.Earlier
-	extNewest       = extEarlier
+	extPlansFold    = 38 // OpenJob.PlansFold
+	extFoldedTo     = 39 // Complete.FoldedTo
+	extRefolds      = 40 // Replace.Refolds
+	extNewest       = extRefolds
 )
 
 // decodeExtensible is like DecodeCommandOfType, but also accepts the type byte cmdExtended. An
@@ -95,6 +98,9 @@ func setExtension(c Command, tag uint64, value *wire.Reader) bool {
 		return c.setExtension(tag, value)
 	case *OpenJob:
 		return c.setExtension(tag, value)
+	case *Replace:
+		c.Refolds = true
+		return tag == extRefolds
 	case *FireSchedule:
 		return c.setExtension(tag, value)
 	case *WorkerHost:
@@ -190,6 +196,9 @@ func (c *Complete) appendExtension(b []byte) []byte {
 	if c.DefaultSpace != 0 {
 		w.put(extDefaultSpace, wire.AppendUint(nil, c.DefaultSpace))
 	}
+	if c.FoldedTo != 0 {
+		w.put(extFoldedTo, wire.AppendUint(nil, c.FoldedTo))
+	}
 	return w.out
 }
 
@@ -217,6 +226,9 @@ func (c *Complete) setExtension(tag uint64, value *wire.Reader) bool {
 	case extDefaultSpace:
 		c.DefaultSpace = value.Uint()
 		return c.DefaultSpace != 0
+	case extFoldedTo:
+		c.FoldedTo = value.Uint()
+		return c.FoldedTo != 0
 	default:
 		return false
 	}
@@ -228,15 +240,27 @@ func (c *OpenJob) appendExtension(b []byte) []byte {
 	if len(c.Earlier) > 0 {
 		w.put(extEarlier, appendEarlierJobs(nil, c.Earlier))
 	}
+	if c.PlansFold {
+		w.put(extPlansFold, nil)
+	}
 	return w.out
 }
 
 func (c *OpenJob) setExtension(tag uint64, value *wire.Reader) bool {
 	if tag != extEarlier {
-		return false
+		c.PlansFold = true
+		return tag == extPlansFold
 	}
 	c.Earlier = readEarlierJobs(value)
 	return len(c.Earlier) > 0
+}
+
+func (c *Replace) appendExtension(b []byte) []byte {
+	w := extensionWriter{out: b}
+	if c.Refolds {
+		w.put(extRefolds, nil)
+	}
+	return w.out
 }
 
 func (c *OpenStep) appendExtension(b []byte) []byte {

@@ -24,6 +24,9 @@ type OpenJob struct {
 	// Earlier names the jobs that this job waits for or takes its inputs from. It makes the job a
 	// stage of a pipeline, and needs the level StagedJobs.
 	Earlier []EarlierJob
+
+	// PlansFold gives an ordered and guarded job a FoldPlan. It needs the level PlannedFolds.
+	PlansFold bool
 }
 
 // AppendTo implements Command.

@@ -80,6 +80,7 @@ type Job struct {
 
 	Guard    *FoldGuard    // notices changes of its fold's variables; nil unless OpenJob.Guarded was set
 	Progress FoldProgress  // whether its fold has kept the order of the inputs
+	Plan     *FoldPlan     // nil unless OpenJob.PlansFold was set
 	Changed  ChangedLimits // the limits that retries have given to its inputs
 
 	Tallies      Tallies // what each worker has done for it

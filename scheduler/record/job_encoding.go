@@ -38,8 +38,11 @@ const (
 	prefixLeastRetries   = 70 // LeastRetries
 )
 
-// tagStage is the tag of Job.Stage.
-const tagStage = 1
+// The tags of a job's fields.
+const (
+	tagStage = 1 // Stage
+	tagPlan  = 2 // Plan
+)
 
 // Append encodes the job.
 func (j *Job) Append(b []byte) []byte {
@@ -47,6 +50,9 @@ func (j *Job) Append(b []byte) []byte {
 	b = j.appendFixed(b, j.format())
 	if j.Stage != nil {
 		b = wire.AppendBytes(wire.AppendUint(b, tagStage), j.Stage.append(nil))
+	}
+	if j.Plan != nil {
+		b = wire.AppendBytes(wire.AppendUint(b, tagPlan), j.Plan.append(nil))
 	}
 	return b
 }
@@ -270,10 +276,14 @@ func (j *Job) readFixed(r *wire.Reader, format byte) {
 func (j *Job) readTagged(r *wire.Reader) error {
 	for hasMore(r) && r.Err() == nil {
 		tag, value := r.Uint(), wire.NewReader(r.Bytes())
-		if tag != tagStage {
-			return &VersionError{What: "field of a job", Got: clampToByte(tag), Want: tagStage}
+		switch tag {
+		case tagStage:
+			j.Stage = readStage(value)
+		case tagPlan:
+			j.Plan = readFoldPlan(value)
+		default:
+			return &VersionError{What: "field of a job", Got: clampToByte(tag), Want: tagPlan}
 		}
-		j.Stage = readStage(value)
 		if err := value.Done(); err != nil {
 			return err
 		}

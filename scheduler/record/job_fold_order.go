@@ -16,7 +16,8 @@ import (
 // position of the input, which can be below FoldAt. The fold waits until all retried inputs have
 // ended, and then takes the records below FoldAt first. Suppose that input 3 of 10 fails. If the
 // job stops there, a retry folds 3 to 9 in order. If the fold has gone on to 9, the result of 3
-// comes late, and the job records that in FoldProgress.OutOfOrder.
+// would come late, so the job folds all results again (job_fold_plan.go). If it cannot, and the user
+// accepts the order, the job records that in FoldProgress.OutOfOrder.
 //
 // The second is a fold task that fails. It is divided, to find the results that cause the failure.
 // New fold tasks, its parts, get the first results. The task itself keeps the last ones, and runs
@@ -72,16 +73,25 @@ func (j *Job) RecordFolded(task *Task, level uint64) {
 		return
 	}
 	batch, ok := FirstInputOf(task.FoldOf, j.ID)
-	if !ok || task.Depth > 0 { // a subtask has no position
-		return
+	switch {
+	case !ok, task.Depth > 0, task.IsRefold(): // a subtask has no position, and a refold task has all
+	case task.TookFurther: // RecordFoldedBatch has recorded a later batch
+	case j.HasFoldedBeyond(batch, LastFolded(task)):
+		j.Progress.OutOfOrder = true
+	default:
+		j.Progress.batch, j.Progress.part = batch, LastFolded(task)
 	}
-	progress, part := &j.Progress, LastFolded(task)
-	isBeforeFurthest := batch < progress.batch || (batch == progress.batch && part < progress.part)
-	if isBeforeFurthest {
-		progress.OutOfOrder = true
-		return
-	}
-	progress.batch, progress.part = batch, part
+}
+
+// RecordFoldedBatch records that the fold has taken the whole batch which begins at a position.
+func (j *Job) RecordFoldedBatch(first uint64) {
+	j.Progress.batch, j.Progress.part = first, LastPosition
+}
+
+// HasFoldedBeyond reports whether the fold has taken a result that comes after a part of the batch
+// which begins at a position. part is as in LastFolded.
+func (j *Job) HasFoldedBeyond(batch, part uint64) bool {
+	return batch < j.Progress.batch || (batch == j.Progress.batch && part < j.Progress.part)
 }
 
 // LastFolded returns a number that orders the fold tasks of one batch:

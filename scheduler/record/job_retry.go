@@ -38,6 +38,8 @@ type Replace struct {
 	// cancelled task that runs again as it is.
 	Timeout     int64
 	Checkpoints []uint32
+
+	Refolds bool // the job must fold all its results again; it needs a FoldPlan
 }
 
 // Replacement is a task that replaces another one. It has the same options.
@@ -51,7 +53,7 @@ const MaxReplacements = 1024
 
 // AppendTo implements Command.
 func (c *Replace) AppendTo(b []byte) []byte {
-	b = c.appendContinued(b)
+	b = c.appendContinued(c.appendExtension(b))
 	if c.Resizes() {
 		b = append(b, cmdResized)
 		b = wire.AppendUint(b, uint64(c.CPUs))

@@ -195,10 +195,11 @@ func (j *Job) AddSkipped(task *Task, sign int) {
 
 // Product is what an input of an earlier job has left.
 type Product struct {
-	Position uint64
-	Task     *Task  // has the newest outcome of the input; the products of a batch share it
-	Index    int    // of the input in Task
-	Skip     string // unless it is empty, the input has no result, and later stages skip it with this reason
+	Following uint64 // number of the next positions of its batch for which it stands too
+	Position  uint64
+	Task      *Task  // has the newest outcome of the input; the products of a batch share it
+	Index     int    // of the input in Task
+	Skip      string // unless it is empty, the input has no result, and later stages skip it with this reason
 
 	Batch  Span // of the task with which the input was submitted, or of its part
 	Stored *StoredOutcome

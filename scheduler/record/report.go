@@ -15,6 +15,10 @@ import (
 // attempt, worker and incarnation must match, and in a namespace also the epoch and the version
 // from which the attempt started. Otherwise the code is Stale.
 type Complete struct {
+	// FoldedTo is the position after the last result that a fold task has taken besides its own, or 0.
+	// See FoldPlan.
+	FoldedTo uint64
+
 	Task        string
 	Attempt     uint32
 	Status      Status

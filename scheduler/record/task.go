@@ -65,6 +65,7 @@ type Task struct {
 	// SentNothing means that the task has succeeded without a message, so that its client need not
 	// ask for any. No record has this fact, so only the task of the effect TaskEnded knows it.
 	SentNothing bool
+	TookFurther bool // a fold task has just succeeded with further results; no record has this fact either
 
 	// Where it waits. The record has only NotBefore, and Load derives the rest.
 

@@ -752,4 +752,7 @@ const (
 	// WholeChanges is the level from which a loop that starts or continues lets the tasks that are
 	// deferred at its gate run before its next round, even if it must first wait for a client.
 	WholeChanges = 13
+
+	// PlannedFolds is the level from which an ordered job can have a FoldPlan.
+	PlannedFolds = 13
 )

@@ -66,7 +66,7 @@ var outside = map[string][]string{
 	"golang.org/x/net":                    {"replica", "replica/internal/route"},
 	"golang.org/x/term":                   {"cmd/..."},
 	"golang.org/x/text":                   {"internal/base/text/unicode15", "internal/base/text/present", "internal/tables/...", "cmd/..."},
-	"github.com/klauspost/compress":       {"internal/base/disk/atomicfile", "backup", "chaos/compat", "internal/tables/...", "cmd/..."},
+	"github.com/klauspost/compress":       {"internal/base/disk/atomicfile", "internal/chunk/transfer", "internal/work/mapjob", "backup", "chaos/compat", "internal/tables/...", "cmd/..."},
 	"github.com/xuri/excelize":            {"internal/tables/tablefile", "chaos/compat/oracle"},
 	"github.com/go-zeromq/zmq4":           {"cmd/farm/internal/jupyter/...", "cmd/farm/internal/httpapi", "chaos", "chaos/compat/oracle"},
 	"github.com/parquet-go/parquet-go":    {"internal/tables/tablefile", "tasks/export", "chaos/compat/oracle"},
@@ -108,7 +108,7 @@ var engineFree = []string{"tasks", "tasks/taskstest", "internal/api", "internal/
 // notInTasks lists what package tasks must not link: the code for cells, the sandbox, and the large
 // libraries for data files.
 var notInTasks = []string{"farm/internal/engine/...", "farm/internal/namespace", "farm/internal/namespace/live", "farm/internal/worker/...", "farm/internal/sandbox/...",
-	"github.com/parquet-go/...", "github.com/klauspost/...", "golang.org/x/text/encoding/htmlindex"}
+	"github.com/parquet-go/...", "github.com/klauspost/compress/zstd", "golang.org/x/text/encoding/htmlindex"}
 
 const engineModule = "github.com/traefik/yaegi"
 
@@ -117,6 +117,7 @@ const engineModule = "github.com/traefik/yaegi"
 // which a task continues the trace of its context.
 var modulesOfTasks = []string{
 	"github.com/cespare/xxhash/v2",
+	"github.com/klauspost/compress",
 	"go.opentelemetry.io/otel",
 	"go.opentelemetry.io/otel/trace",
 	"golang.org/x/net",

@@ -98,9 +98,9 @@ func hasOptions(subtask *api.Submit) bool {
 
 // isPlainMessage reports whether work consists of a call and its arguments.
 func isPlainMessage(work *api.Work) bool {
-	numbers := work.First | work.ReadAt | work.Repeat | uint64(work.DividedAfter)
+	numbers := work.First | work.ReadAt | work.Repeat | uint64(work.DividedAfter|work.BlockInputs)
 	texts := len(work.Source) + len(work.Engine) + len(work.DefaultEngine) + len(work.Handler) + len(work.Host)
-	data := len(work.Input) + len(work.Declared) + len(work.Purpose)
+	data := len(work.Input) + len(work.Block) + len(work.Declared) + len(work.Purpose)
 	lists := len(work.Originals) + len(work.Args) + len(work.Files) + len(work.Argv) + len(work.Env) + len(work.Named) + len(work.Folders) + len(work.Exported)
 	hasFlag := work.Divisible || work.Automatic || work.Yielded || work.KeepFiles || work.KeepFailedFiles || work.Leftovers != api.Leftovers_LEFTOVERS_UNSTATED
 	hasStruct := work.Set != nil || work.FoldPart != nil

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"farm/internal/api"
-	"farm/internal/api/bulk"
+	"farm/internal/work/mapjob"
 	"farm/internal/work/superstep"
 )
 
@@ -197,8 +197,11 @@ func (t *Tracker) assign(assign *api.Assign) bool {
 	a.storeIntervalPlace = storeIntervalPlaceOf(assign)
 	a.loopHasIntervals = a.InStoreInterval() || assign.Step.GetMayRepeat()
 	t.nameBytes += a.nameBytes()
-	if bulk.Unmarshal(assign.Work, a.Work) != nil {
+	if mapjob.DecodeWork(assign.Work, a.Work) != nil {
 		a.Work = nil // the attempt will fail when its turn comes
+	}
+	if assign.Further != nil { // the further results of a fold are read like the products of a stage
+		assign.Feeds = []*api.Feed{assign.Further}
 	}
 	a.Pooled = assign.Slots > 0 && assign.Namespace != ""
 	t.lanes.arrive(a)

@@ -24,18 +24,29 @@ const (
 // Unmarshal is like proto.Unmarshal. The elements of a list share memory with each other, but not
 // with b.
 func Unmarshal(b []byte, m proto.Message) error {
+	return decoder{}.unmarshal(b, m)
+}
+
+// UnmarshalOwned is Unmarshal for bytes that the caller gives up. The elements of a list share their
+// memory.
+func UnmarshalOwned(b []byte, m proto.Message) error { return decoder{owns: true}.unmarshal(b, m) }
+
+// decoder has the settings of one call.
+type decoder struct{ owns bool }
+
+func (d decoder) unmarshal(b []byte, m proto.Message) error {
 	if len(b) < minBytes {
 		return proto.Unmarshal(b, m)
 	}
 	proto.Reset(m)
-	return merge(b, m.ProtoReflect(), 0)
+	return d.merge(b, m.ProtoReflect(), 0)
 }
 
 // merge decodes b into m. It decodes the list of inputs or results itself, and descends into large
 // nested messages, which can have such a list. It leaves all other fields to package proto.
-func merge(b []byte, m protoreflect.Message, depth int) error {
+func (d decoder) merge(b []byte, m protoreflect.Message, depth int) error {
 	standard := proto.UnmarshalOptions{Merge: true}
-	list, listNumber := listOf(m)
+	lists := listsOf(m)
 	skipped := 0 // bytes at the start of b that are left for package proto
 	for skipped < len(b) {
 		number, typ, size := protowire.ConsumeField(b[skipped:])
@@ -46,7 +57,8 @@ func merge(b []byte, m protoreflect.Message, depth int) error {
 		if size >= minBytes && depth < maxDepth {
 			nested = messageField(m, number)
 		}
-		isListOrNested := number == listNumber || nested != nil
+		list := lists.find(number)
+		isListOrNested := list != nil || nested != nil
 		if typ != protowire.BytesType || !isListOrNested {
 			skipped += size
 			continue
@@ -57,12 +69,12 @@ func merge(b []byte, m protoreflect.Message, depth int) error {
 		}
 		b, skipped = b[skipped:], 0
 		if nested == nil {
-			b = appendElements(list, b)
+			b = d.appendElements(list, b)
 			continue
 		}
 		_, _, tagSize := protowire.ConsumeTag(b)
 		content, _ := protowire.ConsumeBytes(b[tagSize:])
-		if err := merge(content, nextMessage(m, nested), depth+1); err != nil {
+		if err := d.merge(content, nextMessage(m, nested), depth+1); err != nil {
 			return err
 		}
 		b = b[size:]
@@ -70,21 +82,35 @@ func merge(b []byte, m protoreflect.Message, depth int) error {
 	return standard.Unmarshal(b, m.Interface())
 }
 
-// listOf returns the list of inputs or results in a message, and the number of its field. It
-// returns nil and 0 for a message without such a list.
-func listOf(m protoreflect.Message) (*[][]byte, protowire.Number) {
+// lists has the lists of inputs or results in a message, with the numbers of their fields.
+type lists [2]struct {
+	number protowire.Number
+	list   *[][]byte
+}
+
+func (l *lists) find(number protowire.Number) *[][]byte {
+	for _, field := range l {
+		if field.number == number {
+			return field.list
+		}
+	}
+	return nil
+}
+
+// listsOf returns the lists of a message.
+func listsOf(m protoreflect.Message) lists {
 	number := func(name protoreflect.Name) protowire.Number { return m.Descriptor().Fields().ByName(name).Number() }
 	switch msg := m.Interface().(type) {
 	case *api.Work:
-		return &msg.Inputs, number("inputs")
+		return lists{{number("inputs"), &msg.Inputs}, {number("originals"), &msg.Originals}}
 	case *api.Outcome:
-		return &msg.Results, number("results")
+		return lists{{number("results"), &msg.Results}}
 	case *api.Task:
-		return &msg.Results, number("results")
+		return lists{{number("results"), &msg.Results}, {number("inputs"), &msg.Inputs}}
 	case *api.Assign:
-		return &msg.Results, number("results")
+		return lists{{number("results"), &msg.Results}}
 	}
-	return nil, 0
+	return lists{}
 }
 
 // messageField returns the field with a number if it holds one or more messages, and otherwise nil.
@@ -106,7 +132,7 @@ func nextMessage(m protoreflect.Message, f protoreflect.FieldDescriptor) protore
 
 // appendElements appends the valid field at the start of b, and the following ones with the same
 // tag. It returns the rest.
-func appendElements(list *[][]byte, b []byte) []byte {
+func (d decoder) appendElements(list *[][]byte, b []byte) []byte {
 	_, _, tagSize := protowire.ConsumeTag(b)
 	// The first pass only measures the elements, so that one copy can hold them all.
 	count, end := 0, 0
@@ -122,7 +148,10 @@ func appendElements(list *[][]byte, b []byte) []byte {
 		end += tagSize + size
 	}
 	elements := slices.Grow(*list, count)
-	copied := bytes.Clone(b[:end])
+	copied := b[:end]
+	if !d.owns {
+		copied = bytes.Clone(copied)
+	}
 	for range count {
 		copied = copied[tagSize:]
 		var element []byte

@@ -1,13 +1,18 @@
 package transfer
 
 import (
+	"cmp"
+	"errors"
 	"slices"
 
+	"github.com/klauspost/compress/s2"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"farm/internal/api"
+	"farm/internal/api/bulk"
+	"farm/internal/base/memory/headroom"
 	"farm/internal/chunk"
 	"farm/internal/command/argv"
 	"farm/internal/work/mapjob"
@@ -54,6 +59,48 @@ func CutOutcome(outcome *api.Outcome) (*api.Manifest, []chunk.Chunk, error) {
 	return EncodeManifest(&manifest), chunks, nil
 }
 
+// packedMark begins the results of a block, which are an Outcome that is compressed with Snappy. No
+// protobuf message begins with this byte.
+const packedMark = 0
+
+// MaxPackedBytes is the greatest size of results that PackOutcome compresses.
+const MaxPackedBytes = 64 << 20
+
+// resultsField is the number of the field Outcome.results.
+const resultsField = 8
+
+// PackOutcome is CutOutcome for the results of a block, which it compresses.
+func PackOutcome(outcome *api.Outcome) (*api.Manifest, []chunk.Chunk, error) {
+	rest, err := proto.Marshal(&api.Outcome{Value: outcome.Value, Encoded: outcome.Encoded, Exact: outcome.Exact, ResultType: outcome.ResultType, Missing: outcome.Missing})
+	if err != nil {
+		return nil, nil, err
+	}
+	packed := mapjob.Compress([]byte{packedMark}, func(b []byte) []byte { return append(mapjob.AppendList(b, resultsField, outcome.Results), rest...) })
+	// No later value shares a part of these bytes, so they need no search for boundaries.
+	manifest, chunks := describe(slices.Chunk(packed, chunk.MaxBytes))
+	return EncodeManifest(&manifest), chunks, nil
+}
+
+// Unmarshal decodes a message from the content of its chunks, which the caller gives up. It returns a *headroom.Error if the
+// process lacks the memory for that.
+func Unmarshal(content []byte, into proto.Message) (err error) {
+	size, isPacked := len(content), len(content) > 0 && content[0] == packedMark
+	if isPacked {
+		if size, err = s2.DecodedLen(content[1:]); err != nil || size > 2*MaxPackedBytes {
+			return errors.New("the results of a block are damaged")
+		}
+	}
+	shortage := headroom.Use(int64(size), func() {
+		if isPacked {
+			content, err = s2.Decode(nil, content[1:])
+		}
+		if err == nil {
+			err = bulk.UnmarshalOwned(content, into)
+		}
+	})
+	return cmp.Or(shortage, err)
+}
+
 // FoldInputs copies the results from an outcome into the assignment of a fold, the task that
 // combines the results of a map job. It leaves out the inputs that failed, and the inputs outside
 // the given range, which is the fold's Work.FoldPart.
@@ -72,7 +119,7 @@ func FoldInputs(assign *api.Assign, outcome *api.Outcome, part *api.InputRange) 
 		if len(result) == 0 || !mapjob.InPart(part, i) { // a failed input has an empty result
 			continue
 		}
-		if lacksJSON[i] { // the outcome has the placeholder null, which is not the value
+		if lacksJSON[i] && mapjob.LacksJSON(result) { // the outcome has the placeholder null, which is not the value
 			result = nil
 		}
 		assign.Results = append(assign.Results, result)

@@ -34,6 +34,7 @@ func (r Report) Findings() *api.Findings {
 	if r.Signature != nil {
 		signature := records.SignatureOf(r.Signature)
 		answer.InputType, answer.ResultType = signature.Inputs.Encode(), signature.Results.Encode()
+		answer.Columns = signature.Columns
 	}
 	return answer
 }
@@ -63,8 +64,7 @@ func Check(request *api.CheckCode) Report {
 		refusal.UnlessDeclared = refusal.Code == warning.NoFunction
 		report.Refusal = refusal
 	case call != nil && fold != nil:
-		message, err := jsonfit.CheckFold(jsonfit.Function{Name: request.Call, Signature: call}, jsonfit.Function{Name: request.FoldCall, Signature: fold})
-		report.Warnings, report.Refusal = OfFold(request.FoldCall, message, err)
+		report.Warnings = OfFold(request.Call, request.FoldCall, records.CheckFold(call, fold))
 	}
 	if call != nil {
 		folded := request.FoldCall != ""
@@ -129,15 +129,13 @@ func lookupFunction(pkg *types.Package, name string) (*types.Signature, *api.Fin
 	return f.Signature(), nil
 }
 
-// OfFold returns the results of jsonfit.CheckFold as findings.
-func OfFold(fold, message string, err error) (warnings []*api.Finding, refusal *api.Finding) {
-	switch {
-	case err != nil:
-		return nil, warning.Refusal(warning.FoldTypes, fold, "%v", err)
-	case message != "":
-		return []*api.Finding{warning.Finding(warning.FoldJSON, fold, "%s", message)}, nil
+// OfFold returns the findings for the result of records.CheckFold. A job that exists can have such a
+// fold, and continues.
+func OfFold(call, fold string, err error) []*api.Finding {
+	if err == nil {
+		return nil
 	}
-	return nil, nil
+	return []*api.Finding{warning.RefusalOfNew(warning.FoldTypes, fold, "the fold %s does not fit the results of %s: %v", fold, call, err)}
 }
 
 // checkPurity returns the finding of package purity if the job's function changes package variables

@@ -60,7 +60,7 @@ func TestFindings(t *testing.T) {
 		{square, "F", "Add", "no-function unless-declared"},
 		{"import \"context\"\nfunc F(context.Context, int) {}", "F", "", "takes-context"},
 		{square + "func Add(s string) {}", "F", "Add", "fold-types"},
-		{"func F(n int) float64 { return 1 }\nfunc Add(n int) {}", "F", "Add", "fold-json"},
+		{"func F(n int) float64 { return 1 }\nfunc Add(n int) {}", "F", "Add", ""},
 		{"var calls int\nfunc F() { calls++ }", "F", "", "package-variables"},
 		{"var calls int\nfunc F() int { return calls }", "F", "", ""},
 		{"type E struct{}\nfunc (*E) Error() string { return \"\" }\nfunc F() (int, *E) { return 0, nil }", "F", "", "concrete-error"},

@@ -4,37 +4,39 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
+	"go/token"
 	"go/types"
 	"reflect"
 	"slices"
 	"strconv"
 
 	"farm/internal/base/text/plainjson"
-	"farm/internal/command/argv"
 	"farm/internal/engine/cell"
 	ns "farm/internal/namespace"
 	"farm/internal/tables/records"
-	"farm/internal/value/codec"
 	"farm/internal/value/valuejson"
 )
 
-// This file sets the parameters of a called function from one input of the run. The parameters are
-// variables of the unit (u.In). An input is JSON, and can also have an exact form in the encoding
-// of package codec. setArgs chooses among the forms.
+// This file sets the parameters of a called function from one input of the run, which is JSON. The
+// parameters are variables of the unit (u.In). fold.go and products.go do the same for the results
+// of other tasks.
 
-// fitInputs converts the inputs for the parameters of the function u, and prints the warnings about
-// them. For example, the key unit_price then fills the field UnitPrice.
+// fitInputs converts the inputs for the parameters of the function u. For example, the key
+// unit_price then fills the field UnitPrice.
 func (t *tx) fitInputs(u *unit) {
-	if !slices.ContainsFunc(t.run.Inputs, records.MayNeedFit) {
-		return
+	if len(u.In) > 0 && slices.ContainsFunc(t.run.Inputs, records.MayNeedFit) {
+		t.run.Inputs = records.FitAll(t.run.Inputs, parametersOf(u))
 	}
-	var warnings []string
-	t.run.Inputs, warnings = records.FitAll(t.run.Inputs, parametersOf(u))
-	for _, warning := range warnings {
-		fmt.Fprintln(t.live.opt.Stderr, "warning:", warning)
+}
+
+// parametersOf describes the parameters of a unit's function for package records.
+func parametersOf(u *unit) *records.Type {
+	var list []*types.Var
+	for _, v := range u.In {
+		list = append(list, types.NewParam(token.NoPos, nil, v.Name, v.Type))
 	}
+	return records.Parameters(types.NewSignatureType(nil, nil, nil, types.NewTuple(list...), nil, false))
 }
 
 // setArgs decodes input i into the parameters of the function u.
@@ -45,31 +47,7 @@ func (t *tx) setArgs(ctx context.Context, u *unit, i int) error {
 	if len(u.In) == 0 {
 		return nil
 	}
-	if t.run.InputType == argv.OutputType { // the inputs are the outputs of commands
-		return t.setOutputArgs(ctx, u, t.run.Inputs[i])
-	}
-	hasGoType := t.run.InputType != "" || len(t.encodedInput(i)) > 0
-	if len(u.In) == 1 && hasGoType {
-		if done, err := t.setEncodedArg(u.In[0], i); done || err != nil {
-			return err
-		}
-	}
 	return t.setJSONArgs(ctx, u, t.run.Inputs[i])
-}
-
-// setOutputArgs sets the parameters of a fold from the result of a command.
-func (t *tx) setOutputArgs(ctx context.Context, u *unit, result json.RawMessage) error {
-	var to reflect.Value
-	if len(u.In) == 1 {
-		param := t.inst.vars[u.In[0].Name]
-		param.clear()
-		to = param.value
-	}
-	err := argv.ReadOutput(result, to, func(j []byte) error { return t.setJSONArgs(ctx, u, j) })
-	if err != nil && !errors.Is(err, ns.ErrBadValue) {
-		err = fmt.Errorf("%w: %w", ns.ErrBadValue, err)
-	}
-	return err
 }
 
 // setJSONArgs decodes one value for a single parameter, or an array for several.
@@ -78,7 +56,7 @@ func (t *tx) setJSONArgs(ctx context.Context, u *unit, input json.RawMessage) er
 	if len(u.In) > 1 {
 		list, err := plainjson.SplitArguments(input, len(u.In))
 		if err != nil {
-			return fmt.Errorf("%w: %w", ns.ErrBadValue, err)
+			return fmt.Errorf("%w: %w", ns.ErrBadValue, plainjson.UnfitCause(input, err))
 		}
 		args = list
 	}
@@ -89,7 +67,7 @@ func (t *tx) setJSONArgs(ctx context.Context, u *unit, input json.RawMessage) er
 		param := t.inst.vars[v.Name]
 		param.clear()
 		if err := t.setFromJSON(ctx, v, param.value, args[i]); err != nil {
-			return fmt.Errorf("%w: argument %d: %w", ns.ErrBadValue, i, err)
+			return fmt.Errorf("%w: %w", ns.ErrBadValue, plainjson.UnfitCause(input, fmt.Errorf("argument %d: %w", i, err)))
 		}
 	}
 	return nil
@@ -101,59 +79,6 @@ func (t *tx) encodedInput(i int) []byte {
 		return t.run.Encoded[i]
 	}
 	return nil
-}
-
-// setEncodedArg sets a parameter from the result of another task, which kept its Go type.
-// done is false if the types differ; the caller then converts the value through JSON.
-func (t *tx) setEncodedArg(v cell.Var, i int) (done bool, err error) {
-	encoded, isAny := t.encodedInput(i), v.Expr == "any"
-	if encoded == nil && !isAny {
-		return false, nil
-	}
-	param := t.inst.vars[v.Name]
-	param.clear()
-	coder := t.codec(t.env, t.live.lim.Value)
-	root := codec.Root{Name: "v", Type: v.Type, Value: param.value}
-	engine, findsTypes := coder.Engine.(codec.FuncEngine)
-	// A parameter of the type any receives a value of the result's original type. Only an engine
-	// that is a FuncEngine can find that type by its name.
-	keepsResultType := isAny && t.run.InputType != "" && findsTypes
-	if keepsResultType { // decode into a new variable of that type
-		typ, rt, err := engine.TypeOf(t.run.InputType)
-		if err != nil {
-			return false, err
-		}
-		root.Type, root.Value = typ, reflect.New(rt).Elem()
-	}
-	switch {
-	case encoded != nil:
-		err = coder.Decode(encoded, []codec.Root{root})
-	case keepsResultType:
-		err = valuejson.DecodeJSON(root.Type, root.Value, t.run.Inputs[i])
-	default:
-		return false, nil
-	}
-	if err == nil {
-		if keepsResultType {
-			param.value.Set(root.Value)
-		}
-		return true, nil
-	}
-
-	// Decoding has failed, so see whether the caller may try the JSON.
-	if len(t.run.Inputs[i]) == 0 {
-		return false, fmt.Errorf("%w: a result of type %s does not fit a parameter of type %s, and it cannot be converted through JSON", ns.ErrBadValue, t.run.InputType, v.Expr)
-	}
-	if !keepsResultType && hasTypeOf(encoded, v) { // JSON would silently drop what failed to decode
-		return false, fmt.Errorf("%w: a result of type %s cannot be restored: %w", ns.ErrBadValue, v.Expr, err)
-	}
-	return false, nil
-}
-
-// hasTypeOf reports whether the type of an encoded value has the same name as that of a variable.
-func hasTypeOf(encoded []byte, v cell.Var) bool {
-	text, err := codec.TypeString(encoded, 0)
-	return err == nil && text == types.TypeString(v.Type, (*types.Package).Name)
 }
 
 // setFromJSON sets a variable from JSON. It calls UnmarshalJSON and UnmarshalText of

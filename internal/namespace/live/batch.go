@@ -11,6 +11,7 @@ import (
 	"farm/internal/base/text/directjson"
 	"farm/internal/command/argv"
 	ns "farm/internal/namespace"
+	"farm/internal/work/mapjob"
 )
 
 // batch is the calls of one function with the inputs of a run. tx.callEach drives it. Parameters
@@ -24,11 +25,15 @@ type batch struct {
 	*tx
 	unit            *unit
 	callCount       int
-	results         []ns.CallResult // of the finished calls; the length is the index of the current input
-	submittedBefore int             // number of tasks that were submitted before the current call
+	finished        int                   // number of finished calls, and the index of the current input
+	results         [][]byte              // their JSON; a fold has only the last one
+	others          map[int]ns.CallResult // by index in results: the outcomes that have more than JSON
+	resultBytes     int
+	submittedBefore int // number of tasks that were submitted before the current call
 	// yield decides whether the run ends early, and leaves its remaining inputs to other tasks.
 	yield    yieldTimer
 	products *productInputs // nil unless the inputs are results of earlier jobs in a pipeline
+	fold     *foldInputs    // nil unless the function is a fold
 
 	// These fields belong to the instance of the engine.
 	outs          []*engineVar
@@ -48,9 +53,9 @@ const errorWithoutText = "the function returned an error without a text"
 // nullJSON is the result of calls without a value. Nothing may change it.
 var nullJSON = json.RawMessage("null")
 
-// callEach calls the function once for each input, until the run yields. began is the start of the
-// run.
-func (t *tx) callEach(ctx context.Context, u *unit, began time.Time) ([]ns.CallResult, error) {
+// callEach calls the function once for each input, until the run yields, and puts the results into
+// out. began is the start of the run.
+func (t *tx) callEach(ctx context.Context, u *unit, began time.Time, out *ns.RunResult) error {
 	callCount := len(t.run.Inputs)
 	needsNoInput := callCount == 0 && len(u.In) == 0
 	if needsNoInput || t.run.Message { // the inputs of a message are the arguments of one call
@@ -60,18 +65,17 @@ func (t *tx) callEach(ctx context.Context, u *unit, began time.Time) ([]ns.CallR
 		stopWatching := t.inst.eng.Watch(ctx)
 		defer stopWatching()
 	}
-	// Fit asks to adapt the JSON keys of the inputs to the parameters.
-	switch {
-	case t.run.Fit && t.run.Last: // a fold, which keeps only its last result
-		if err := t.fitFoldInputs(u); err != nil {
-			return nil, err
-		}
-	case t.run.Fit:
+	if t.run.Fit {
 		t.fitInputs(u)
 	}
-	b := &batch{tx: t, unit: u, callCount: callCount, results: make([]ns.CallResult, 0, callCount), valueCount: len(valueResults(u))}
+	b := &batch{tx: t, unit: u, callCount: callCount, valueCount: len(valueResults(u))}
 	if t.run.Stage != nil {
 		b.products = newProductInputs(&t.run, u)
+	}
+	if t.run.Last {
+		b.fold = newFoldInputs(&t.run, u)
+	} else {
+		b.results = make([][]byte, 0, callCount)
 	}
 	b.findVars()
 	if t.run.YieldAfter > 0 {
@@ -79,25 +83,57 @@ func (t *tx) callEach(ctx context.Context, u *unit, began time.Time) ([]ns.CallR
 		b.yield.begin(t.run.YieldAfter, time.Since(began), usesVariables)
 		defer b.yield.stop()
 	}
-	for b.shouldCall(len(b.results)) {
+	for b.shouldCall(b.finished) {
 		res, err := b.call(ctx)
 		if err == nil {
-			b.results = append(b.results, res)
+			b.record(res)
 			continue
 		}
 		if !b.canContinueAfter(ctx, err) {
-			return nil, &ns.CallError{Func: t.run.Call, Input: len(b.results), Err: err}
+			return &ns.CallError{Func: t.run.Call, Input: b.finished, Err: err}
 		}
-		b.results = append(b.results, ns.CallResult{Error: cmp.Or(err.Error(), errorWithoutText)})
+		b.record(ns.CallResult{Error: cmp.Or(err.Error(), errorWithoutText)})
 		t.submissions.truncate(b.submittedBefore)
 		if t.unitFailed { // the call has ended halfway, so the variables need a fresh start
 			if err := t.rerunCell(ctx); err != nil {
-				return nil, err
+				return err
 			}
 			b.findVars()
 		}
 	}
-	return b.results, nil
+	if t.run.Lean && len(b.others) == 0 {
+		out.LeanResults = b.results
+		return nil
+	}
+	out.Results = make([]ns.CallResult, len(b.results))
+	for i, j := range b.results {
+		out.Results[i] = b.others[i]
+		out.Results[i].JSON = j
+	}
+	return nil
+}
+
+// record takes the outcome of the current call.
+func (b *batch) record(res ns.CallResult) {
+	b.recordJSON(res.JSON)
+	if len(res.Encoded)+len(res.Exact)+len(res.Missing)+len(res.Error) == 0 {
+		return
+	}
+	if b.others == nil {
+		b.others = map[int]ns.CallResult{}
+	}
+	b.others[len(b.results)-1] = res
+	b.resultBytes += len(res.Encoded) + len(res.Exact)
+}
+
+// recordJSON is record for a result that has nothing but its JSON.
+func (b *batch) recordJSON(j []byte) {
+	if b.fold != nil {
+		b.results, b.others = b.results[:0], nil
+	}
+	b.results = append(b.results, j)
+	b.resultBytes += len(j)
+	b.finished++
 }
 
 // canContinueAfter reports whether a call fails alone, and not with the whole run. That needs a run
@@ -112,7 +148,8 @@ func (b *batch) canContinueAfter(ctx context.Context, err error) bool {
 
 // shouldCall reports whether the run goes on with the input that has this index.
 func (b *batch) shouldCall(input int) bool {
-	return input < b.callCount && (input == 0 || !b.yield.isDue(input))
+	isFull := b.resultBytes >= mapjob.YieldBytes && b.run.YieldAfter > 0
+	return input < b.callCount && (input == 0 || (!isFull && !b.yield.isDue(input)))
 }
 
 // findVars looks up the parameters and results in the current instance, and prepares their direct
@@ -135,7 +172,8 @@ func (b *batch) findVars() {
 	// A single parameter that is an interface must get the Go type of the input, which JSON lacks.
 	keepsType := b.run.InputType != "" && len(params) == 1 && params[0].Kind() == reflect.Interface
 	if !keepsType {
-		b.directArgs = directjson.NewArguments(params)
+		// A result that lacks a key is left to package records, which knows whether it may.
+		b.directArgs = directjson.NewArguments(params, b.fold != nil || b.products != nil)
 	}
 	if b.valueCount == 1 && min(b.live.lim.Value, b.live.lim.Result) >= minDirectLimit {
 		// The values that go into or come out of a fold must be exact.
@@ -151,13 +189,15 @@ func (b *batch) call(ctx context.Context) (ns.CallResult, error) {
 		engine.prepareNextCall = func() bool { return b.advance(ctx, engine) }
 		defer func() { engine.prepareNextCall = nil }()
 	}
-	input := len(b.results)
+	input := b.finished
 	err := b.runUnit(ctx, b.unit, input, func() error {
 		switch {
 		case b.setArgsDirectly(input):
 			return nil
 		case b.products != nil:
 			return b.setProducts(ctx, input)
+		case b.fold != nil:
+			return b.setFoldArgs(ctx, input)
 		}
 		return b.setArgs(ctx, b.unit, input)
 	})
@@ -177,7 +217,7 @@ func (b *batch) call(ctx context.Context) (ns.CallResult, error) {
 // runUnit does. It reports whether the vm should make that call. If not, it has changed at most the
 // parameters.
 func (b *batch) advance(ctx context.Context, engine *vmEngine) bool {
-	next := len(b.results) + 1
+	next := b.finished + 1
 	subs := b.submissions
 	// subs.waits is set if the call has used farm.Wait with a false condition.
 	if !b.shouldCall(next) || b.returnedError() || subs.firstError() != nil || subs.waits.Load() {
@@ -187,7 +227,7 @@ func (b *batch) advance(ctx context.Context, engine *vmEngine) bool {
 	if resultJSON == nil || !b.setArgsDirectly(next) {
 		return false
 	}
-	b.results = append(b.results, ns.CallResult{JSON: resultJSON})
+	b.recordJSON(resultJSON)
 	b.env = b.unit.Env
 	b.beginCall()
 	for _, v := range b.outs {
@@ -200,7 +240,7 @@ func (b *batch) advance(ctx context.Context, engine *vmEngine) bool {
 
 // beginCall announces each call but the first, and notes how many tasks were submitted before it.
 func (b *batch) beginCall() {
-	if next := b.live.opt.NextInput; len(b.results) > 0 && next != nil {
+	if next := b.live.opt.NextInput; b.finished > 0 && next != nil {
 		next()
 	}
 	b.submittedBefore = b.submissions.count()
@@ -210,6 +250,9 @@ func (b *batch) beginCall() {
 // that was possible.
 func (b *batch) setArgsDirectly(index int) bool {
 	if b.products != nil {
+		if result := b.products.converter.Plain(b.run.Inputs[index]); result != nil && b.directArgs.Set(result) {
+			return true
+		}
 		input, err := b.products.at(index)
 		return err == nil && input.Exact == nil && b.directArgs.Set(input.JSON)
 	}
@@ -223,7 +266,7 @@ func (b *batch) returnedError() bool {
 
 // directResult returns the JSON for the current call, or nil if that needs package valuejson.
 func (b *batch) directResult() json.RawMessage {
-	isIgnored := b.run.Last && len(b.results) < b.callCount-1 // only the last result counts
+	isIgnored := b.run.Last && b.finished < b.callCount-1 // only the last result counts
 	if b.valueCount == 0 || isIgnored {
 		return nullJSON
 	}

@@ -70,9 +70,10 @@ func TestBatchKeepsTheRulesOfInterfaces(t *testing.T) {
 		{`func F(s interface{ M() }) int { return 1 }`, "", ``},
 		{`func F(int) (x any) { x = &x; return x }`, "", ``},
 	} {
-		run := ns.Run{Source: c.source, Call: "F", Discard: true, InputType: c.inputType, Inputs: []json.RawMessage{[]byte("1"), []byte("1")}}
+		isFold := c.inputType != "" // it has only its last result
+		run := ns.Run{Source: c.source, Call: "F", Discard: true, InputType: c.inputType, Last: isFold, Inputs: []json.RawMessage{[]byte("1"), []byte("1")}}
 		res, err := New(LoadOptions{}).Run(t.Context(), run)
-		if err != nil || string(res.Results[0].JSON) != c.want || string(res.Results[1].JSON) != c.want {
+		if err != nil || string(res.Results[0].JSON) != c.want || string(res.Results[len(res.Results)-1].JSON) != c.want {
 			t.Errorf("%s: %s, %v", c.source, res.Results, err)
 		}
 	}

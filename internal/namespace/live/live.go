@@ -439,7 +439,7 @@ func (l *Loaded) checkRun(run ns.Run) error {
 	if len(run.Source) > l.lim.Source {
 		return &ns.LimitError{What: "source", Limit: int64(l.lim.Source), Got: int64(len(run.Source))}
 	}
-	if len(run.Inputs) > l.lim.Inputs {
+	if len(run.Inputs) > l.lim.Inputs && !run.Last { // the worker limits the results that a fold takes
 		return &ns.LimitError{What: "inputs", Limit: int64(l.lim.Inputs), Got: int64(len(run.Inputs))}
 	}
 	return nil

@@ -58,12 +58,11 @@ func (b *batch) setProducts(ctx context.Context, index int) error {
 	// Each target is a parameter, or an element at some depth in it, with its encoded value (Unit).
 	for exact := range frame.ExactTargets(input.Exact, parameters) {
 		to := codec.Root{Name: "argument", Type: elementType(b.unit.In[exact.Parameter].Type, exact.Depth), Value: exact.Value}
-		// A parameter of another type keeps the value from JSON, unless it shares unexported fields
-		// with the result.
-		if b.setIfTypesAgree(to.Type, to.Value, exact.Unit) || !gotypes.SharesUnexported(exact.Unit, to) {
+		if !gotypes.IsTuple(exact.Unit) && b.setIfTypesAgree(to.Type, to.Value, exact.Unit) {
 			continue
 		}
-		if err := gotypes.Argument.Decode(b.codec(b.env, b.live.lim.Value), exact.Unit, 0, to); err != nil {
+		// A parameter of another type keeps the value from JSON, and gets what that lacks.
+		if err := gotypes.Complete(b.codec(b.env, b.live.lim.Value), exact.Unit, to); err != nil {
 			return fmt.Errorf("%w: argument %d: %w", ns.ErrBadValue, exact.Parameter+1, err)
 		}
 	}

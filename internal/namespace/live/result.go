@@ -7,8 +7,10 @@ import (
 	"fmt"
 	"go/types"
 	"reflect"
+	"slices"
 	"strings"
 
+	"farm/internal/base/text/plainjson"
 	"farm/internal/engine/cell"
 	ns "farm/internal/namespace"
 	"farm/internal/value/codec"
@@ -138,6 +140,44 @@ func jsonArray(list []json.RawMessage) json.RawMessage {
 		b = append(b, j...)
 	}
 	return append(b, ']')
+}
+
+// droppedField names an unexported field with data that the JSON of a job's result lacks, or returns
+// "". Such JSON still serves a fold or a stage, which get the field from the exact form if they have
+// it. All other readers get this error instead.
+func (t *tx) droppedField(v cell.Var, r *result) string {
+	isInputOfJob := t.run.Task.Job != "" && t.run.Discard
+	if r.isExact || r.json == nil || !isInputOfJob {
+		return ""
+	}
+	var err error
+	if t.inst.eng.CompiledSeesMethods() {
+		err = plainjson.CheckResult(t.inst.vars[v.Name].value)
+	} else {
+		err = gotypes.CheckHidden(r.encoded)
+	}
+	if err == nil {
+		return ""
+	}
+	return err.Error()
+}
+
+// joinResults returns the several results of a call as one. list has their JSON, and isExact tells
+// whether that lacks nothing.
+func (t *tx) joinResults(outs []cell.Var, list []json.RawMessage, isExact bool) result {
+	all := result{isExact: isExact}
+	if !slices.ContainsFunc(list, func(j json.RawMessage) bool { return j == nil }) {
+		all.json = jsonArray(list)
+	}
+	if isExact {
+		return all
+	}
+	tuple, typ := t.tupleOf(outs)
+	// If the codec refuses a value, the results have only their JSON.
+	if units, err := t.codec(t.env, t.live.lim.Value).Encode([]codec.Root{{Name: "result", Type: typ, Value: tuple}}); err == nil {
+		all.encoded = units[0].Data
+	}
+	return all
 }
 
 // encodeCallResult is like encodeResult, but it can omit the binary format if the JSON is exact.

@@ -2,6 +2,7 @@ package live
 
 import (
 	"encoding/json"
+	"errors"
 	"strings"
 	"testing"
 
@@ -121,7 +122,7 @@ func isNone(x []int) bool { return x == nil }`
 			t.Errorf("%s: encoded though its JSON has all of it", f[0])
 		}
 		to := newOn(t, ns.EngineVM, LoadOptions{})
-		r, err = to.Run(t.Context(), ns.Run{Source: program, Call: f[1], Inputs: []json.RawMessage{x.JSON}, Encoded: [][]byte{x.Encoded}, InputType: r.ResultType})
+		r, err = to.Run(t.Context(), ns.Run{Source: program, Call: f[1], Inputs: []json.RawMessage{x.JSON}, Encoded: [][]byte{x.Encoded}, InputType: r.ResultType, Last: true})
 		if err != nil || string(r.Results[0].JSON) != "true" {
 			t.Errorf("%s(%s): %v, %v", f[1], f[0], r.Results, err)
 		}
@@ -151,14 +152,14 @@ func same(rows []Row) []Row { return rows }`)
 	}
 }
 
-// A stored job has no Fit, and keeps the total that it would have had in its release.
-func TestOnlyNewFoldsMatchKeys(t *testing.T) {
-	const source = "var n int\nfunc Add(r struct{ NumReads int }) int { n += r.NumReads; return n }"
-	for fits, want := range map[bool]string{true: "7", false: "0"} {
-		fold := ns.Run{Source: source, Call: "Add", Inputs: []json.RawMessage{[]byte(`{"num_reads":7}`)}, Last: true, Fit: fits}
+// A fold reads its results as a stage does, so no value becomes a zero.
+func TestFoldsConvertTheirResults(t *testing.T) {
+	const source = "func Add(r struct{ NumReads int }) int { return r.NumReads }"
+	for result, want := range map[string]string{`{"num_reads":7}`: "7", `{"num_reads":"7","name":"a"}`: "7", `{"num_reads":null}`: "", `{}`: "", `null`: ""} {
+		fold := ns.Run{Source: source, Call: "Add", Inputs: []json.RawMessage{[]byte(result)}, Last: true, NeedsKeys: true}
 		r, err := newOn(t, ns.EngineVM, LoadOptions{}).Run(t.Context(), fold)
-		if err != nil || string(r.Results[0].JSON) != want {
-			t.Errorf("with Fit %v: %v, %v, want %s", fits, r.Results, err, want)
+		if errors.Is(err, ns.ErrBadValue) != (want == "") || (err == nil && string(r.Results[0].JSON) != want) {
+			t.Errorf("%s: %v, %v, want %s", result, r.Results, err, want)
 		}
 	}
 }

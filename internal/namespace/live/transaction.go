@@ -2,6 +2,7 @@ package live
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -78,7 +79,7 @@ func (t *tx) execute(ctx context.Context, main, call *unit) (ns.RunResult, error
 		if outs := valueResults(call); t.run.Fold && len(outs) == 1 {
 			res.ResultType = plainType(outs[0])
 		}
-		if res.Results, err = t.callEach(ctx, call, began); err != nil {
+		if err = t.callEach(ctx, call, began, &res); err != nil {
 			return res, err
 		}
 	}
@@ -594,29 +595,33 @@ func (t *tx) rerunCell(ctx context.Context) error {
 	return t.runUnit(ctx, main, noInput, nil)
 }
 
-// encodeCallResults converts the values that a function has returned. Several values become one
-// JSON array, unless one of them has no JSON: the result then only gives the reason.
-func (t *tx) encodeCallResults(ctx context.Context, outs []cell.Var) (ns.CallResult, error) {
+// encodeCallResults encodes the results of a call, without its error. Several results become one
+// JSON array.
+func (t *tx) encodeCallResults(ctx context.Context, outs []cell.Var) (out ns.CallResult, err error) {
+	all := result{isExact: true}
 	var list []json.RawMessage
 	for _, v := range outs {
 		r, err := t.encodeCallResult(ctx, v)
 		if err != nil {
 			return ns.CallResult{}, err
 		}
-		out := ns.CallResult{JSON: r.json, Missing: r.whyNoJSON}
-		if len(outs) == 1 { // several results travel only as JSON
-			if !t.run.Fold {
-				out.Exact = t.exactForm(&r)
-			} else if !r.isExact {
-				out.Encoded = r.encoded
-			}
-		}
-		if len(outs) == 1 || r.whyNoJSON != "" {
-			return out, nil
+		if out.Missing == "" {
+			out.Missing = cmp.Or(r.whyNoJSON, t.droppedField(v, &r))
 		}
 		list = append(list, r.json)
+		r.isExact = r.isExact && all.isExact
+		all = r
 	}
-	return ns.CallResult{JSON: jsonArray(list)}, nil
+	if len(outs) > 1 {
+		all = t.joinResults(outs, list, all.isExact)
+	}
+	out.JSON = all.json
+	if !t.run.Fold {
+		out.Exact = t.exactForm(&all)
+	} else if !all.isExact {
+		out.Encoded = all.encoded
+	}
+	return out, nil
 }
 
 // valueResults returns the results of a function without a final error.

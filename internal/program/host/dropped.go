@@ -15,7 +15,7 @@ import (
 func (c *caller) encodeForCaller(v reflect.Value) protocol.Result {
 	r := protocol.Result{JSON: c.directResults.JSON(v)}
 	if r.JSON == nil { // the quick encoder cannot write this value
-		r = encode(v, false /* forFold */)
+		r = c.encode(v)
 	}
 	if r.JSON == nil { // it has no JSON, and may have a cycle that CheckWritten cannot follow
 		return r

@@ -40,7 +40,9 @@ type caller struct {
 	hasUnmarshaler []bool          // for each of args: whether its type has methods that read JSON
 	numResults     int             // number of results, without a final error
 	options        valuejson.ReadOptions
-	forFold        bool   // a fold gets the results
+	forFold        bool // a fold gets the results
+	keepsZones     bool // a stage can get them, with the zones of their times
+	isMethod       bool
 	exact          []byte // exact encodings of parts of the next input, which replace their JSON
 
 	checksKeys    bool // refuse a key that has missed its field, as unit_price does UnitPrice
@@ -61,7 +63,7 @@ func newCaller(req *protocol.Request) (*caller, error) {
 
 // callerOf returns the caller of a function. given has its first arguments, such as the receiver.
 func callerOf(function reflect.Value, given []reflect.Value, req *protocol.Request) (*caller, error) {
-	c := &caller{function: function, options: valuejson.ReadOptions{Strict: req.Strict}, forFold: req.ForFold, checksKeys: !isBatchOfMap(req)}
+	c := &caller{function: function, options: valuejson.ReadOptions{Strict: req.Strict}, forFold: req.ForFold, keepsZones: req.Job != "" && setting.ReadsZones, isMethod: len(given) > 0, checksKeys: !isBatchOfMap(req)}
 	t := c.function.Type()
 	for in := range t.Ins() {
 		c.allArgs = append(c.allArgs, reflect.New(in).Elem())
@@ -83,7 +85,7 @@ func callerOf(function reflect.Value, given []reflect.Value, req *protocol.Reque
 			return nil, fmt.Errorf("the fold would not recognise the type %v in the results of %s: declare a named type for its type argument", other, req.Call)
 		}
 	}
-	c.directArgs = directjson.NewArguments(c.args)
+	c.directArgs = directjson.NewArguments(c.args, false /* needsKeys */)
 	if c.numResults == 1 {
 		c.directResults = directjson.NewResults(t.Out(0), c.forFold)
 	}
@@ -159,18 +161,14 @@ func (c *caller) call(input []byte) protocol.Result {
 	// The results of an earlier stage can also arrive exactly, and then replace their JSON.
 	for target := range frame.ExactTargets(c.exact, c.args) {
 		decoded := reflect.New(target.Value.Type()).Elem()
-		root := codec.Root{Name: "result", Value: decoded}
-		if codec.Decode(target.Unit, []codec.Root{root}, codec.Limits{}) != nil {
-			// The exact value has another type. The argument keeps its value from JSON, unless JSON
-			// can have lost an unexported field.
-			if !gotypes.SharesUnexported(target.Unit, root) {
-				continue
-			}
-			if err := gotypes.Argument.Decode(codec.Codec{}, target.Unit, 0, root); err != nil {
-				return protocol.Result{Error: clipMessage(badValue + ": " + err.Error())}
-			}
+		if !gotypes.IsTuple(target.Unit) && codec.Decode(target.Unit, []codec.Root{{Name: "result", Value: decoded}}, codec.Limits{}) == nil {
+			target.Value.Set(decoded)
+			continue
 		}
-		target.Value.Set(decoded)
+		// An argument of another type keeps its value from JSON, and gets what that lacks.
+		if err := gotypes.Complete(codec.Codec{}, target.Unit, codec.Root{Name: "result", Value: target.Value}); err != nil {
+			return protocol.Result{Error: clipMessage(badValue + ": " + err.Error())}
+		}
 	}
 	return c.invoke()
 }
@@ -204,18 +202,8 @@ func (c *caller) invoke() protocol.Result {
 		if j := c.directResults.JSON(out[0]); j != nil {
 			return protocol.Result{JSON: j}
 		}
-		return encode(out[0], c.forFold)
 	}
-	// Several results become one JSON array.
-	list := make([][]byte, c.numResults)
-	for i := range list {
-		r := encode(out[i], false /* forFold */)
-		list[i] = r.JSON
-		if r.JSON == nil {
-			return r
-		}
-	}
-	return jsonResult(fmt.Appendf(nil, "[%s]", bytes.Join(list, []byte(","))), nil)
+	return c.encode(out[:c.numResults]...)
 }
 
 // setArgs decodes one value for a single parameter, or an array for several.
@@ -223,6 +211,14 @@ func (c *caller) setArgs(input []byte) error {
 	if c.directArgs.Set(input) {
 		return nil
 	}
+	if err := c.decodeArgs(input); err != nil {
+		return plainjson.UnfitCause(input, err)
+	}
+	return nil
+}
+
+// decodeArgs is setArgs for any types.
+func (c *caller) decodeArgs(input []byte) error {
 	switch len(c.args) {
 	case 0:
 		return nil
@@ -257,34 +253,78 @@ func (c *caller) setArg(i int, input []byte) (err error) {
 	return nil
 }
 
-// encode encodes a result. A fold gets the exact value also if its JSON lacks something.
-func encode(v reflect.Value, forFold bool) protocol.Result {
-	if text, ok := valuejson.MarshalBasic(nil, v, protocol.MaxResult); ok {
+// encode encodes the results of a call. Several results become one JSON array. A fold gets the exact
+// form too if the JSON lacks something, and a stage if it lacks the zone of a time.
+func (c *caller) encode(values ...reflect.Value) protocol.Result {
+	var result protocol.Result
+	v := values[0]
+	if len(values) > 1 {
+		v, result = gotypes.Tuple(values), marshalList(values)
+	} else if text, ok := valuejson.MarshalBasic(nil, v, protocol.MaxResult); ok {
 		return protocol.Result{JSON: text}
+	} else {
+		result = jsonResult(marshal(v))
 	}
-	result := jsonResult(marshal(v))
-	if !forFold {
-		if err := plainjson.CheckResult(v, result.JSON); err != nil {
-			return protocol.Result{Error: clipMessage(err.Error())}
-		}
+	switch err := c.checkComplete(v, result.JSON); {
+	case err != nil && c.forFold: // the fold loses nothing, but a reader of the JSON would
+		result.Missing = clipMessage(err.Error())
+	case err != nil:
+		return protocol.Result{Error: clipMessage(err.Error())}
+	}
+	if !c.forFold && (!c.keepsZones || result.JSON == nil || !gotypes.HasNamedZone(v)) {
 		return result
 	}
+	exact, err := exactForm(v, result.JSON)
+	if e, ok := errors.AsType[*codec.LimitError](err); ok && c.forFold {
+		return protocol.Result{Missing: fmt.Sprintf("the value is larger than the limit of %d bytes", e.Limit)}
+	}
+	if err != nil && c.forFold {
+		return protocol.Result{Error: clipMessage("the fold cannot get the result: " + withoutCellAdvice(err).Error())}
+	}
+	result.Encoded = exact
+	return result
+}
+
+// checkComplete returns an error if the JSON of a result, which can be nil, lacks data. The result of
+// a method can have private fields on purpose, which tasks.Method gets, so it only must not be empty.
+func (c *caller) checkComplete(v reflect.Value, text []byte) error {
+	switch {
+	case text == nil: // the value may have a cycle, which the checks cannot follow
+		return nil
+	case c.isMethod:
+		return plainjson.CheckNotEmptied(v, text)
+	}
+	return plainjson.CheckResult(v)
+}
+
+// marshalList returns the JSON array of several results.
+func marshalList(values []reflect.Value) protocol.Result {
+	list := make([][]byte, len(values))
+	for i, v := range values {
+		r := jsonResult(marshal(v))
+		if r.JSON == nil {
+			return r
+		}
+		list[i] = r.JSON
+	}
+	return jsonResult(fmt.Appendf(nil, "[%s]", bytes.Join(list, []byte(","))), nil)
+}
+
+// exactForm returns a result in the encoding of package codec, or nil if its JSON has it exactly.
+func exactForm(v reflect.Value, text []byte) ([]byte, error) {
 	variable := reflect.New(v.Type()).Elem() // a root of the codec is a variable
 	variable.Set(v)
 	units, err := codec.Encode([]codec.Root{{Name: "result", Value: variable}}, codec.Limits{MaxBytes: protocol.MaxResult})
-	if e, ok := errors.AsType[*codec.LimitError](err); ok {
-		return protocol.Result{Missing: fmt.Sprintf("the value is larger than the limit of %d bytes", e.Limit)}
-	}
 	if err != nil {
-		return protocol.Result{Error: clipMessage("the fold cannot get the result: " + withoutCellAdvice(err).Error())}
+		return nil, err
 	}
-	text, isExact, _ := valuejson.MarshalExact(units[0].Data, 0, valuejson.MarshalOptions{MaxBytes: protocol.MaxResult})
-	// The fold needs the encoded value unless JSON has it exactly. Methods of the types can write
-	// and read other JSON.
-	if !isExact || !bytes.Equal(text, result.JSON) || valuejson.HasUnmarshaler(v.Type()) {
-		result.Encoded = units[0].Data
+	// Methods of the types can write and read other JSON.
+	plain, isExact, _ := valuejson.MarshalExact(units[0].Data, 0, valuejson.MarshalOptions{MaxBytes: protocol.MaxResult})
+	isSame := bytes.Equal(plain, text) || gotypes.IsTuple(units[0].Data) // the JSON of several results is an array
+	if isExact && isSame && text != nil && !valuejson.HasUnmarshaler(v.Type()) {
+		return nil, nil
 	}
-	return result
+	return units[0].Data, nil
 }
 
 // withoutCellAdvice replaces the advice in an error of the codec, which is meant for the variables

@@ -78,7 +78,7 @@ func TestTagWithASymbolHasOneKeyInResults(t *testing.T) {
 	type sale struct {
 		Amount int `json:"Amount (€)"`
 	}
-	if r := encode(reflect.ValueOf([]sale{{4}}), false); string(r.JSON) != `[{"Amount":4}]` {
+	if r := new(caller).encode(reflect.ValueOf([]sale{{4}})); string(r.JSON) != `[{"Amount":4}]` {
 		t.Errorf("got %s, %s", r.JSON, r.Error)
 	}
 	for _, j := range []string{`{"Amount":4}`, `{"Amount (€)":4}`} {
@@ -96,7 +96,7 @@ func TestJSONOfProtobufMessages(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r := encode(reflect.ValueOf(sent), false); string(r.JSON) != string(want) {
+	if r := new(caller).encode(reflect.ValueOf(sent)); string(r.JSON) != string(want) {
 		t.Errorf("the result is %s, want %s", r.JSON, want)
 	}
 
@@ -150,14 +150,14 @@ func TestJSONDropsNoData(t *testing.T) {
 		}
 		expect("farm.Input", fmt.Sprint(plainjson.CheckArguments([]any{c.value})), c.input)
 		expect("farm.Result", fmt.Sprint(plainjson.CheckDecoded(c.value)), c.decoded)
-		expect("the result", new(caller).encodeForCaller(reflect.ValueOf(c.value)).Error, c.reply)
-		expect("the result of a function", encode(reflect.ValueOf(c.value), false).Error, c.reply)
+		expect("the result", (&caller{isMethod: true}).encodeForCaller(reflect.ValueOf(c.value)).Error, c.reply)
+		expect("the result of a function", new(caller).encode(reflect.ValueOf(c.value)).Error, c.input)
 		if r := encodeExactly(reflect.ValueOf(c.value)); r.Error != "" || r.Encoded == nil {
 			t.Errorf("a caller in Go does not get %+v: %s", c.value, r.Error)
 		}
 	}
 	withForms := map[string]any{"err": errors.New("boom"), "n": *big.NewInt(5), "set": struct{}{}}
-	if r := encode(reflect.ValueOf(withForms), false); string(r.JSON) != `{"err":"boom","n":5,"set":{}}` {
+	if r := new(caller).encode(reflect.ValueOf(withForms)); string(r.JSON) != `{"err":"boom","n":5,"set":{}}` {
 		t.Errorf("the result is %s, with the error %q", r.JSON, r.Error)
 	}
 }

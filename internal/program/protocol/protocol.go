@@ -153,19 +153,23 @@ type Setting struct {
 	Borrows bool
 	// ReadsSignals reports whether the worker reads Response.IgnoresStops.
 	ReadsSignals bool
+	// ReadsZones reports whether the worker takes Result.Encoded in a job without a fold. Release 0.12
+	// does not.
+	ReadsZones bool
 }
 
 // String returns the value of Variable.
 func (s Setting) String() string {
 	return fmt.Sprint(s.Main, s.StackBytes, s.ReadsOptions, s.Lasting, s.EndsContexts, s.ReadsTemp, s.ExactReplies, s.ReadsWhole, s.Memory, s.Borrows,
-		s.ReadsSignals)
+		s.ReadsSignals, s.ReadsZones)
 }
 
 // ParseSetting is the opposite of String. It ignores what a later worker appends.
 func ParseSetting(text string) (s Setting, ok bool) {
-	_, err := fmt.Sscan(text, &s.Main, &s.StackBytes, &s.ReadsOptions, &s.Lasting, &s.EndsContexts, &s.ReadsTemp, &s.ExactReplies, &s.ReadsWhole, &s.Memory,
-		&s.Borrows, &s.ReadsSignals)
-	return s, err == nil
+	n, _ := fmt.Sscan(text, &s.Main, &s.StackBytes, &s.ReadsOptions, &s.Lasting, &s.EndsContexts, &s.ReadsTemp, &s.ExactReplies, &s.ReadsWhole, &s.Memory,
+		&s.Borrows, &s.ReadsSignals, &s.ReadsZones)
+	const fieldsOfLastRelease = 11
+	return s, n >= fieldsOfLastRelease
 }
 
 // Dependency is the result of a task after which the task runs.
@@ -335,11 +339,12 @@ func ReadRequest(body []byte) (*Request, error) {
 	return r, in.Err()
 }
 
-// Result is the outcome of one call. It has JSON, Missing or Error.
+// Result is the outcome of one call. It has JSON, Missing or Error, or JSON that lacks
+// data together with Missing.
 type Result struct {
 	JSON    []byte
-	Encoded []byte // the value in the encoding of package codec: with Method.Exact, and for a fold unless JSON has it exactly
-	Missing string // reason why the value has no JSON
+	Encoded []byte // the value in the encoding of package codec: with Method.Exact, and in a job unless JSON has it exactly
+	Missing string // reason why the value has no JSON, or why its JSON lacks data
 	Error   string
 }
 
@@ -404,3 +409,7 @@ func ReadResponse(body []byte, maxResults int) (*Response, error) {
 	r.IgnoresStops = len(in.Rest()) > 0 && in.Bool()
 	return r, in.Done()
 }
+
+// YieldBytes is the size of the results at which a request with YieldAfter ends early, as
+// mapjob.YieldBytes is for cells.
+const YieldBytes = 8 << 20

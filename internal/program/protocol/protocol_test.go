@@ -30,8 +30,8 @@ func TestBytesOfVersion1(t *testing.T) {
 		}
 	}
 	setting := Setting{Main: true, StackBytes: 8, ReadsOptions: true, Lasting: true, EndsContexts: true, ReadsTemp: true, ExactReplies: true,
-		ReadsWhole: true, Memory: 9, Borrows: true, ReadsSignals: true}
-	const text = "true 8 true true true true true true 9 true true"
+		ReadsWhole: true, Memory: 9, Borrows: true, ReadsSignals: true, ReadsZones: true}
+	const text = "true 8 true true true true true true 9 true true true"
 	if got, ok := ParseSetting(text + " later"); !ok || got != setting {
 		t.Errorf("the setting of a later worker: %+v, %v", got, ok)
 	}

@@ -27,14 +27,10 @@ type fitter struct {
 	maxRecord int   // largest size of a record
 	conv      converter
 
-	strict, partial bool   // ReaderOptions.Strict and Partial
-	setsPrivate     bool   // keys can fill unexported fields
-	isProduct       bool   // the record is a result of an earlier job, converted by Products
-	hasPositions    bool   // Record.Line is the position of an input, from 0
-	skipsUnfitKeys  bool   // a key such as created_at for CreatedAt stays unread if its value does not fit
-	skipNote        string // the format of the note if the current key stays unread, or ""
-	hasUnreadKey    bool   // some key has filled no field
-	failure         string // the note about the first record that its function cannot read
+	strict, partial bool // ReaderOptions.Strict and Partial
+	setsPrivate     bool // keys can fill unexported fields
+	isValue         bool // the record comes from no file; see Values
+	mayLackKeys     bool // as in ValueOptions
 
 	record  Record     // the current record
 	path    []pathStep // leads to the current part of the record
@@ -136,21 +132,8 @@ func (f *fitter) convert(rec Record) []byte {
 	return rec.JSON
 }
 
-// position returns the words for the position of the current record.
-func (f *fitter) position() string {
-	if f.hasPositions {
-		return fmt.Sprint("input ", f.record.Line)
-	}
-	return fmt.Sprint("line ", f.record.Line)
-}
-
 // subject returns the words for the current record.
-func (f *fitter) subject() string {
-	if f.hasPositions {
-		return f.position()
-	}
-	return "the record on " + f.position()
-}
+func (f *fitter) subject() string { return fmt.Sprint("the record on line ", f.record.Line) }
 
 // noteKeys adds a note for the first record of which no key fits, and for a first record with a key
 // that is probably meant for a field but does not match it.

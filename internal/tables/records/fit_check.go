@@ -14,10 +14,10 @@ const needsSlowPath = -1
 
 // knownKey describes a key that the objects for a struct have had.
 type knownKey struct {
-	quoted   []byte
-	field    *Field // nil if no field has this name
-	similar  bool   // it matches a field only by its words, as created_at does CreatedAt
-	expected bool   // each object must have a key for the field
+	quoted     []byte
+	field      *Field // nil if no field has this name
+	isDoubtful bool   // it matches a field only by its words, as created_at does CreatedAt, or one that JSON cannot set
+	expected   bool   // each object must have a key for the field
 	// lastObject points to the number of the last object that had a key for the field. All keys of
 	// one field share it, so a second key in one object is noticed. It is nil without a field.
 	lastObject *int
@@ -114,7 +114,7 @@ func (f *fitter) skipStruct(b []byte, pos int, t *Type) int {
 		if i >= len(known.list) || !bytes.HasPrefix(b[pos:], known.list[i].quoted) {
 			i = known.find(b[pos:skipString(b, pos)], t)
 		}
-		if i == needsSlowPath || known.list[i].similar {
+		if i == needsSlowPath || known.list[i].isDoubtful {
 			return needsSlowPath
 		}
 		key := &known.list[i]
@@ -171,7 +171,7 @@ func (k *knownKeys) find(quoted []byte, t *Type) int {
 	name := unquote(quoted)
 	key := knownKey{quoted: slices.Clone(quoted), field: t.field(name)}
 	key.lastObject, key.expected = k.lastObject[key.field], k.expected[key.field]
-	key.similar = key.field == nil && t.similarField(name) != nil
+	key.isDoubtful = key.field == nil && (t.similarField(name) != nil || t.whyUnsettable(name) != "")
 	k.index[string(quoted)] = len(k.list)
 	k.list = append(k.list, key)
 	return len(k.list) - 1

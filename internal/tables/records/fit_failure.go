@@ -62,30 +62,8 @@ func (t *Type) mayReadEncoded(value []byte) bool {
 	return t.readsEncoded(value) || isNotFiniteJSON(value)
 }
 
-// The formats of the notes about a key that stays unread. Their arguments are the position of the
-// key in the record, and the name of its field.
-const (
-	unfitKeyNote     = "has a value%s that does not fit the field %s, which stays zero"
-	uncheckedKeyNote = "has a value%s, but the field %s stays zero, because its type reads JSON by itself and may refuse the value; give the field a json tag with this key"
-)
-
-// mayRefuse reports whether only a method of the type can tell if a value fits.
-func (t *Type) mayRefuse(value []byte) bool {
-	if isNull(value) {
-		return t.method == unmarshalJSONMethod && !t.Pointer
-	}
-	return t.method == unmarshalJSONMethod || t.method == unmarshalTextMethod
-}
-
 // isImported reports whether the type's name has a package. The user's own types have none.
 func (t *Type) isImported() bool { return strings.Contains(t.Name, ".") }
-
-// maySkipKey reports whether the current part of the record is below a key that may be ignored if
-// its value does not fit. Such a key matches its field only by its words, as created_at does
-// CreatedAt.
-func (f *fitter) maySkipKey() bool {
-	return f.skipsUnfitKeys && slices.ContainsFunc(f.path, func(s pathStep) bool { return s.similar != nil })
-}
 
 // reportUnreadable reports the current part of the record, which has neither the form of its type
 // nor a conversion. why is the error of the conversion, if there was one.
@@ -93,8 +71,6 @@ func (f *fitter) reportUnreadable(value []byte, t *Type, why error) {
 	// A type of another package may read the value in a way that its Type does not show.
 	mayHaveOwnForm := t.isImported() && (t.Kind == Struct || t.Kind == String)
 	switch {
-	case f.maySkipKey():
-		f.skipNote = unfitKeyNote
 	case mayHaveOwnForm:
 		return
 	case why != nil && !f.partial:
@@ -104,16 +80,11 @@ func (f *fitter) reportUnreadable(value []byte, t *Type, why error) {
 	}
 }
 
-// reportFailure reports a record that its function cannot read. For a record of a file, f.misfit
-// keeps the first cause. Among the inputs of a program or request (Inputs), for which f.partial is
-// set, only the first such record gets a note.
+// reportFailure reports a record that its function cannot read. f.misfit keeps the first cause. An
+// argument (f.partial) gets its error from its reader instead.
 func (f *fitter) reportFailure(cause string) {
-	switch {
-	case !f.partial:
+	if !f.partial {
 		f.misfit = cmp.Or(f.misfit, cause)
-	case f.hasPositions && f.failure == "":
-		f.failure = f.subject() + " " + cause
-		f.reader.note("%s", f.failure)
 	}
 }
 
@@ -179,7 +150,25 @@ func (f *fitter) checkKeys(t *Type, keys, values [][]byte, fields []*Field) (cau
 			return fmt.Sprintf("has two values for the field %s%s, under the keys %s and %s", field.Name, f.where(), keys[first], keys[i])
 		}
 	}
+	if f.mayLackKeys {
+		return f.checkUnusedKeys(t, keys, fields)
+	}
 	return f.checkMissingKeys(t, keys, values, fields)
+}
+
+// checkUnusedKeys replaces checkMissingKeys for a value that may lack keys. It refuses an unfilled
+// field only beside a key that fills no field.
+func (f *fitter) checkUnusedKeys(t *Type, keys [][]byte, fields []*Field) (cause string) {
+	unused := slices.Index(fields, nil)
+	if unused < 0 {
+		return ""
+	}
+	missing := t.missingFields(fields)
+	if len(missing) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("has the key %s%s, which fills no field of %s, and no key for its field %s: give the field the name of its key, or the tag option omitempty if it may stay zero",
+		shorten(keys[unused]), f.where(), t.Name, missing[0])
 }
 
 // checkMissingKeys is the part of checkKeys for the fields that have no key. It tells two cases

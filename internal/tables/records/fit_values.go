@@ -22,7 +22,6 @@ type pathStep struct {
 	key     []byte // nil for an element
 	index   int    // position of the member
 	isField bool   // the object is for a struct
-	similar *Field // the field, if the key has only the same words
 }
 
 // fit returns a part of a JSON record, converted for a type like a cell of a table. It returns nil
@@ -33,21 +32,15 @@ func (f *fitter) fit(value []byte, t *Type) []byte {
 	}
 	t = t.complete()
 	switch {
-	case t.mayRefuse(value) && f.maySkipKey():
-		f.skipNote = uncheckedKeyNote
-		return nil
-	// An input of a job may be for a cell. yaegi ignores UnmarshalText of the user's types, and
+	// A value of a job may be for a cell. yaegi ignores UnmarshalText of the user's types, and
 	// reads the underlying type.
-	case f.hasPositions && t.method == unmarshalTextMethod && !t.isImported():
+	case f.isValue && t.method == unmarshalTextMethod && !t.isImported():
 		return nil
 	case t.Kind == Any, t.Kind == Other, t.readsOwnJSON():
 		return nil
 	case isNull(value):
 		return f.fitNull(t)
 	case t.Kind == Bytes && (value[0] != '[' || f.partial), t.Quoted: // the JSON is wrapped in a string
-		if f.maySkipKey() && !t.readsEncoded(value) {
-			f.skipNote = unfitKeyNote
-		}
 		if !f.partial && !t.mayReadEncoded(value) {
 			f.reportUnreadable(value, t, nil)
 		}
@@ -112,28 +105,21 @@ func (f *fitter) fitMembers(value []byte, t *Type) []byte {
 	}
 	for i, key := range keys {
 		var inner *Type
-		next := pathStep{key: key, index: i, isField: fields != nil}
 		switch {
 		case fields == nil:
 			inner, _ = t.memberType(i, key)
 		case fields[i] != nil:
 			inner = fields[i].Type
-			if name := unquote(key); !fields[i].hasName(name) {
-				next.similar = fields[i]
-			}
 		case f.strict && t.field(unquote(key)) == nil && !f.fillsPrivate(t, unquote(key)):
 			f.reportFailure(fmt.Sprintf("has the key %s%s, for which %s has no field", shorten(key), f.where(), t.Name))
-		default:
-			f.hasUnreadKey = true
 		}
-		f.path = append(f.path, next)
-		converted, isRead := f.fitMember(values[i], inner, next.similar)
-		if converted != nil {
+		f.path = append(f.path, pathStep{key: key, index: i, isField: fields != nil})
+		if converted := f.fit(values[i], inner); converted != nil {
 			values[i] = converted
 			changed = true
 		}
-		if isRead && next.similar != nil {
-			keys[i] = appendText(nil, next.similar.Name)
+		if isSimilar := inner != nil && fields != nil && !fields[i].hasName(unquote(key)); isSimilar {
+			keys[i] = appendText(nil, fields[i].Name)
 			changed = true
 		}
 		f.path = f.path[:len(f.path)-1]
@@ -157,23 +143,6 @@ func joinMembers(value []byte, keys, values [][]byte) []byte {
 		out = append(out, values[i]...)
 	}
 	return append(out, value[len(value)-1])
-}
-
-// fitMember is like fit for the value of a key. similar is the key's field if the key is only
-// similar to it. isRead is false if such a key is ignored because its value may not fit.
-func (f *fitter) fitMember(value []byte, t *Type, similar *Field) (converted []byte, isRead bool) {
-	if similar == nil {
-		return f.fit(value, t), true
-	}
-	defer func(outer string) { f.skipNote = outer }(f.skipNote)
-	f.skipNote = ""
-	converted = f.fit(value, t)
-	if f.skipNote == "" {
-		return converted, true
-	}
-	f.hasUnreadKey = true
-	f.noteAt(f.skipNote, similar.Name)
-	return nil, false
 }
 
 // assignment has the field for each key of an object, or nil.
@@ -432,7 +401,7 @@ func (f *fitter) noteOnce(key, remark string) {
 	f.noted[key] = true
 	// The first note beyond the limit only says that there are more.
 	if len(f.noted) > maxFitNotes {
-		f.reader.note("further fields get null, no value or values that cannot be converted, from %s on", f.position())
+		f.reader.note("further fields get null, no value or values that cannot be converted, from line %d on", f.record.Line)
 		return
 	}
 	f.reader.note("%s %s", f.subject(), remark)

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io"
 
+	"farm/internal/base/text/plainjson"
 	"farm/internal/tables/scan"
 )
 
@@ -70,6 +71,36 @@ func (j *jsonReader) next() (Record, error) {
 			return Record{JSON: value, Line: line}, err
 		}
 	}
+}
+
+// NextNumbers returns the next records as lines if they are plain numbers that fit as they are, and
+// otherwise nil. That is several times faster than Next.
+func (r *Reader) NextNumbers() []byte {
+	f, _ := r.scanner.(*fitter)
+	if f == nil || len(f.held) > 0 || f.heldErr != nil || len(f.conv.missing) > 0 || r.survey != nil {
+		return nil
+	}
+	j, t := f.scanner.(*jsonReader), f.typ
+	switch {
+	case t.isDuration() || t.Quoted:
+		return nil
+	case t.Kind == Float:
+		return j.values.NextLines(plainjson.IsDecimal)
+	case t.Kind == Integer:
+		maxDigits := (t.Bits - 1) * 3 / 10 // so many always fit
+		return j.values.NextLines(func(line []byte) bool { return len(line) <= maxDigits && isPlainWhole(line) })
+	}
+	return nil
+}
+
+// isPlainWhole reports whether a text is the JSON of a whole number that is not negative.
+func isPlainWhole(text []byte) bool {
+	for _, c := range text {
+		if !isDigit(c) {
+			return false
+		}
+	}
+	return len(text) == 1 || (len(text) > 1 && text[0] != '0')
 }
 
 // takesNull reports whether the latest record, which is null, can be passed on. It can if the user

@@ -121,7 +121,11 @@ func (r *Reader) failedInput(t *Type, line int, cause string) []byte {
 // may take a string. Workers of every release fail such an input. The JSON contains the cause, so
 // the user sees it in the failed input.
 func appendUnfit(b []byte, t *Type, line int, cause string) []byte {
-	text := fmt.Sprintf("line %d %s", line, cause)
+	return appendUnreadable(b, t, fmt.Sprintf("line %d %s", line, cause))
+}
+
+// appendUnreadable appends JSON that contains a text, and that the type cannot read.
+func appendUnreadable(b []byte, t *Type, text string) []byte {
 	mayTakeText := t.isText() || t.Kind == Other || (t.Kind == Struct && t.isImported())
 	if mayTakeText {
 		return append(appendText(append(b, '['), text), ']')

@@ -1,6 +1,6 @@
 // Package records reads common data files: JSON Lines, JSON arrays, formatted JSON, CSV, TSV and
 // plain text. It supports several encodings and compressions. A Reader returns one JSON value for
-// each record and holds only one record in memory. A Table writes JSON values as CSV. Inputs
+// each record and holds only one record in memory. A Table writes JSON values as CSV. Values
 // converts records that come from no file in the way in which a Reader converts JSON.
 //
 // Package scan parses the text. This package finds the header by the names that the work needs, and

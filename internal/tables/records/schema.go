@@ -15,22 +15,24 @@ import (
 // differ: it follows the Unmarshal methods, and a Schema the Marshal methods.
 //
 // The kinds Any and Other stand for any JSON. Each value can be null.
+//
+// A job stores its schemas as JSON, so the keys and the numbers of Kind must keep their meaning.
 type Schema struct {
-	Kind     Kind
-	Bits     int // size of an Integer or Float
-	Unsigned bool
-	Duration bool    // an Integer counts nanoseconds
-	Precise  bool    // a file with types stores a Time in nanoseconds, and not in microseconds
-	Printed  bool    // a String is the output of a command, which a file with types can store as a number
-	Unmarked bool    // the Bytes may be text: old writers of Parquet do not mark text as such
-	Key      *Schema // the keys of a Map: a String or an Integer
-	Elem     *Schema // of a List or Map
-	Fields   []SchemaField
-	Tuple    bool // the Fields of a Struct have no names, and the JSON is an array
+	Kind     Kind          `json:"kind,omitempty"`
+	Bits     int           `json:"bits,omitempty"` // size of an Integer or Float
+	Unsigned bool          `json:"unsigned,omitempty"`
+	Duration bool          `json:"duration,omitempty"` // an Integer counts nanoseconds
+	Precise  bool          `json:"precise,omitempty"`  // a file with types stores a Time in nanoseconds, and not in microseconds
+	Printed  bool          `json:"printed,omitempty"`  // a String is the output of a command, which a file with types can store as a number
+	Unmarked bool          `json:"unmarked,omitempty"` // the Bytes may be text: old writers of Parquet do not mark text as such
+	Key      *Schema       `json:"key,omitempty"`      // the keys of a Map: a String or an Integer
+	Elem     *Schema       `json:"elem,omitempty"`     // of a List or Map
+	Fields   []SchemaField `json:"fields,omitempty"`
+	Tuple    bool          `json:"tuple,omitempty"` // the Fields of a Struct have no names, and the JSON is an array
 
-	isPointer bool      // an empty text differs from no value
-	omission  *omission // set if omitempty or omitzero drops a zero of the field that a table must show
-	omits     bool      // some part has an omission
+	IsPointer bool      `json:"pointer,omitempty"`  // an empty text differs from no value
+	Omission  *Omission `json:"omission,omitempty"` // set if omitempty or omitzero drops a zero of the field that a table must show
+	Omits     bool      `json:"omits,omitempty"`    // some part has an Omission
 }
 
 // is reports whether a schema, which can be nil, has a kind.
@@ -50,8 +52,8 @@ func (s *Schema) member(key string) *Schema {
 
 // SchemaField is a field of a struct, or a column.
 type SchemaField struct {
-	Name   string // name in JSON
-	Schema *Schema
+	Name   string  `json:"name"` // name in JSON
+	Schema *Schema `json:"schema"`
 }
 
 // Limits of a Schema. The parts of a type beyond them have the kind Other.
@@ -94,7 +96,7 @@ func variablesSchema(variables []*types.Var) *Schema {
 	s, maker := &Schema{Kind: Struct}, new(schemaMaker)
 	for i, v := range variables {
 		s.Fields = append(s.Fields, SchemaField{argumentName(v.Name(), i), maker.schema(v.Type())})
-		s.omits = s.omits || s.Fields[i].Schema.omits
+		s.Omits = s.Omits || s.Fields[i].Schema.Omits
 	}
 	return s
 }
@@ -125,7 +127,7 @@ func (m *schemaMaker) schema(t types.Type) *Schema {
 		return basicSchema(u)
 	case *types.Pointer:
 		s := m.schema(u.Elem())
-		s.isPointer = true
+		s.IsPointer = true
 		return s
 	case *types.Interface:
 		return &Schema{Kind: Any}
@@ -149,7 +151,7 @@ func (m *schemaMaker) schema(t types.Type) *Schema {
 // collection returns the schema of a List or Map.
 func (m *schemaMaker) collection(k Kind, key *Schema, elem types.Type) *Schema {
 	s := &Schema{Kind: k, Key: key, Elem: m.schema(elem)}
-	s.omits = s.Elem.omits
+	s.Omits = s.Elem.Omits
 	return s
 }
 
@@ -246,8 +248,8 @@ func (m *schemaMaker) structSchema(s *types.Struct) *Schema {
 		if f.quoted {
 			field.Schema = &Schema{Kind: String}
 		}
-		field.Schema.omission = omitted
-		out.omits = out.omits || omitted != nil || field.Schema.omits
+		field.Schema.Omission = omitted
+		out.Omits = out.Omits || omitted != nil || field.Schema.Omits
 		out.Fields = append(out.Fields, field)
 	}
 	return out

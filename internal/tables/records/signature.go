@@ -12,13 +12,14 @@ import (
 	"farm/internal/base/text/jsonfit"
 )
 
-// This file checks, before a pipeline runs, that the results of one job can be the inputs of the
-// next. It compares the Types of the two functions, and needs no values.
+// This file checks, before a job runs, that its results can be the inputs of its fold or of the
+// next job. It compares the Types of the two functions, and needs no values.
 
 // Signature has the types of a function. A type is nil if it is not known.
 type Signature struct {
-	Inputs  *Type // see Parameters
-	Results *Type // without the error. Several results are a Tuple
+	Inputs  *Type  // see Parameters
+	Results *Type  // without the error. Several results are a Tuple
+	Columns []byte // from Schemas.Encode
 }
 
 // noValue is the name of the results of a function that returns at most an error.
@@ -29,7 +30,7 @@ func SignatureOf(sig *types.Signature) Signature {
 	if sig == nil {
 		return Signature{}
 	}
-	s := Signature{Inputs: Parameters(sig)}
+	s := Signature{Inputs: Parameters(sig), Columns: SchemasOf(sig).Encode()}
 	values := jsonfit.Values(sig)
 	if len(values) == 1 {
 		s.Results = TypeOf(values[0].Type())
@@ -71,9 +72,8 @@ func listOf(element *Type) *Type {
 }
 
 // CheckFit checks that the results of one job can be the inputs of another. It returns an error if
-// the JSON of the type from cannot fill the type to, or would leave a required field zero. It has
-// the rules of jsonfit.CheckFold, for types whose code is not at hand. A type that fits can still
-// have values that do not, such as a nil pointer or a number that is too large.
+// the JSON of the type from cannot fill the type to, or would leave a required field zero. A type
+// that fits can still have values that do not, such as a nil pointer or a number that is too large.
 //
 // exact means that the values also travel in farm's own encoding, which keeps their unexported
 // fields. Only an identical type can read that encoding.
@@ -86,6 +86,41 @@ func CheckFit(from, to *Type, exact bool) error {
 func CheckAllFit(from, to *Type, exact bool) error {
 	element, _ := to.Element()
 	return checkFit(listOf(from), to, exact && from != nil && element != nil && sameType(from, element))
+}
+
+// CheckFold returns an error if the results of the function call cannot be the arguments of the
+// function fold. Results of the types of the parameters arrive exactly, and all others as JSON.
+func CheckFold(call, fold *types.Signature) error {
+	parameters := slices.Collect(fold.Params().Variables())
+	// The two signatures can come from different runs of the type checker, so compare the texts.
+	hasSameType := func(a, b *types.Var) bool {
+		return types.TypeString(types.Unalias(a.Type()), nil) == types.TypeString(types.Unalias(b.Type()), nil)
+	}
+	if len(parameters) == 0 || slices.EqualFunc(jsonfit.Values(call), parameters, hasSameType) {
+		return nil
+	}
+	if omitted := jsonfit.Omitted(call); omitted != "" {
+		return errors.New(omitted)
+	}
+	for _, v := range parameters {
+		if i, ok := v.Type().Underlying().(*types.Interface); ok && i.NumMethods() > 0 {
+			return fmt.Errorf("JSON cannot set a value of the type %s", TypeOf(v.Type()).Name)
+		}
+	}
+	results := SignatureOf(call).Results
+	if err := (comparison{seen: map[[2]string]bool{}}).check(results, Parameters(fold)); err != nil {
+		return fmt.Errorf("%w. Let the fold take the type of the results, which is %s", err, results.Name)
+	}
+	return nil
+}
+
+// OmitsZeros reports whether the JSON of a type can lack the key of a field because its value is
+// zero.
+func (t *Type) OmitsZeros() bool {
+	if t == nil {
+		return false
+	}
+	return t.Optional || t.Elem.OmitsZeros() || slices.ContainsFunc(t.Fields, func(f Field) bool { return f.Type.OmitsZeros() })
 }
 
 func checkFit(from, to *Type, exact bool) error {
@@ -218,8 +253,8 @@ func (c comparison) checkStructs(from, to *Type) error {
 		return fmt.Errorf("the field %s of %s is not exported, %w", name, to.Name, errPrivate)
 	}
 	given := map[*Field]*Type{}
-	for _, f := range from.Fields {
-		given[to.field(f.Name)] = f.Type
+	for i, field := range to.assignFields(from.Names()) {
+		given[field] = from.Fields[i].Type
 	}
 	for i := range to.Fields {
 		f := &to.Fields[i]

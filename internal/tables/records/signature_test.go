@@ -7,8 +7,6 @@ import (
 	"go/types"
 	"strings"
 	"testing"
-
-	"farm/internal/base/text/jsonfit"
 )
 
 const fittedTypes = `package main
@@ -37,27 +35,30 @@ func signatures(t *testing.T, declarations, from, to string) (a, b *types.Signat
 	return pkg.Scope().Lookup("a").(*types.Func).Signature(), pkg.Scope().Lookup("b").(*types.Func).Signature()
 }
 
-// The rules of a fold are the oracle. The types pass through their encoding, as between two jobs.
-func TestCheckFitAgreesWithFolds(t *testing.T) {
-	list := []string{"int", "float64", "string", "bool", "any", "*int", "[]int", "[]string", "[2]int", "[3]int", "map[string]float64",
-		"Celsius", "*Celsius", "[]Celsius", "Temp", "[]Temp", "Words", "Tree", "Bush"}
-	check := func(from, to string) (fold, stage error) {
-		a, b := signatures(t, fittedTypes, from, to)
-		_, fold = jsonfit.CheckFold(jsonfit.Function{Name: "a", Signature: a}, jsonfit.Function{Name: "b", Signature: b})
-		results, err := DecodeType(SignatureOf(a).Results.Encode())
-		if err != nil {
-			t.Fatal(err)
-		}
-		return fold, CheckFit(results, SignatureOf(b).Inputs, true)
-	}
-	for _, from := range append(list, "Own", "Maybe", "(int, error)", "(int, int)", "") {
-		for _, to := range append(list, "Maybe", "int, int") {
-			fold, stage := check(from, to)
-			// A fold only warns of a further field, and leaves the length of a list to its values.
-			isStricter := stage != nil && (strings.Contains(stage.Error(), "lacks the tag option") || strings.Contains(from+to, "int, int"))
-			if (fold == nil) != (stage == nil) && !isStricter {
-				t.Errorf("%s to %s: a fold has %v, and a stage %v", from, to, fold, stage)
-			}
+func TestCheckFold(t *testing.T) {
+	for _, c := range []struct {
+		result, parameter string
+		fits              bool
+	}{
+		{"struct{ n int }", "struct{ n int }", true},
+		{"struct{ Sum, N int }", "*struct{ SUM float64 }", true},
+		{"Celsius", "Temp", false},
+		{"Celsius", "Words", true},
+		{"Celsius", "Maybe", true},
+		{"Tree", "Bush", false},
+		{"struct{ N, m int }", "*struct{ N, m int }", false},
+		{"[]float64", "[]int", true},
+		{"float64", "string", false},
+		{"struct{ Sum int }", "struct{ Sum, N int }", false},
+		{"struct{ Sum, n int }", "struct{ Sum, Count int }", false},
+		{"struct{ Sum, Count int }", "struct{ Sum int; N *int }", true},
+		{"struct{ Name string; N int `json:\"num_reads\"` }", "struct{ NumReads int }", true},
+		{"[]byte", "string", false},
+		{"(int, string, error)", "int, string", true},
+		{"(int, string)", "int", false},
+	} {
+		if err := CheckFold(signatures(t, fittedTypes, c.result, c.parameter)); (err == nil) != c.fits {
+			t.Errorf("%s to %s: %v", c.result, c.parameter, err)
 		}
 	}
 }
@@ -92,8 +93,8 @@ type Message struct{ state, sizeCache, unknownFields int; X int }
 	}
 }
 
-func TestProductsGetNoAdviceForFiles(t *testing.T) {
-	_, err := NewProducts(false).Fit([]byte(`"NaN"`), TypeOf(types.Typ[types.Int]))
+func TestValuesGetNoAdviceForFiles(t *testing.T) {
+	_, err := NewValues(ValueOptions{}).Fit([]byte(`"NaN"`), TypeOf(types.Typ[types.Int]))
 	if err == nil || strings.Contains(err.Error(), "--") {
 		t.Errorf("the error is %v", err)
 	}

@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"iter"
 	"unicode/utf8"
+
+	"farm/internal/base/text/plainjson"
 )
 
 // This file has the helpers that walk and build the text of JSON without decoding it. Those that
 // walk it rely on valid JSON.
-
-var newline = []byte{'\n'}
 
 // blank is the white space of JSON.
 const blank = " \t\r\n"
@@ -130,23 +130,7 @@ func skipNested(b []byte, pos int) int {
 
 // appendText appends s as a JSON string.
 func appendText(b []byte, s string) []byte {
-	plain := true
-	for i := range len(s) {
-		if c := s[i]; c < ' ' || c == '"' || c == '\\' || c > '~' {
-			plain = false
-			break
-		}
-	}
-	if plain {
-		b = append(b, '"')
-		b = append(b, s...)
-		return append(b, '"')
-	}
-	var out bytes.Buffer
-	e := json.NewEncoder(&out)
-	e.SetEscapeHTML(false)
-	_ = e.Encode(s) // a string always has a JSON form
-	return append(b, bytes.TrimSuffix(out.Bytes(), newline)...)
+	return plainjson.AppendText(b, s)
 }
 
 // keyWithColon returns the beginning of an object's member: its name as JSON, and a colon.

@@ -379,7 +379,7 @@ func (t *Table) textCell(r *TableRow, i int) Cell {
 	// Quotation marks tell an empty text from no value, where a column or a list can have both.
 	if cell.Kind == TextCell && cell.Text == "" {
 		hasGaps := t.filled[i] < t.rows-t.nulls
-		cell.quoted = r.Shape == ListShape || hasGaps || (schema != nil && schema.isPointer)
+		cell.quoted = r.Shape == ListShape || hasGaps || (schema != nil && schema.IsPointer)
 	}
 	return cell
 }

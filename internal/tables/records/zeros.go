@@ -10,30 +10,30 @@ import (
 	"strings"
 )
 
-// omission describes a field whose zero the tag option omitempty or omitzero drops from JSON,
+// Omission describes a field whose zero the tag option omitempty or omitzero drops from JSON,
 // although a table must show it: 0 and false are values. An empty cell is right only for nil, an
 // empty text, list or map, and the zero time.
-type omission struct {
-	zero json.RawMessage // nil if only the code of the type knows it
-	// witnesses matter for a field behind an embedded pointer, which also vanishes from JSON if the
+type Omission struct {
+	Zero json.RawMessage `json:"zero,omitempty"` // nil if only the code of the type knows it
+	// Witnesses matter for a field behind an embedded pointer, which also vanishes from JSON if the
 	// pointer is nil. They are the positions of all fields behind that pointer. A record with any
 	// of them proves that the pointer is set.
-	witnesses      []int
-	hasSureWitness bool // a record has one of the witnesses unless the pointer is nil
+	Witnesses      []int `json:"witnesses,omitempty"`
+	HasSureWitness bool  `json:"sure,omitempty"` // a record has one of the witnesses unless the pointer is nil
 }
 
 // omissionOf returns the omission of a field, or nil. siblings are all fields of its struct.
-func omissionOf(field *writtenField, schema *Schema, siblings []*writtenField) *omission {
+func omissionOf(field *writtenField, schema *Schema, siblings []*writtenField) *Omission {
 	if !field.omitEmpty && !field.omitZero {
 		return nil
 	}
-	omitted := &omission{}
+	omitted := &Omission{}
 	switch u := field.typ.Underlying().(type) {
 	case *types.Basic:
 		if u.Info()&types.IsString != 0 {
 			return nil
 		}
-		omitted.zero = basicZero(field, u, schema)
+		omitted.Zero = basicZero(field, u, schema)
 	case *types.Struct, *types.Array:
 		if !field.omitZero || isTimeMethod(methodOf(field.typ, "IsZero")) {
 			return nil
@@ -43,9 +43,9 @@ func omissionOf(field *writtenField, schema *Schema, siblings []*writtenField) *
 	}
 	for i, other := range siblings {
 		if field.pointers != "" && strings.HasPrefix(other.pointers, field.pointers) {
-			omitted.witnesses = append(omitted.witnesses, i)
+			omitted.Witnesses = append(omitted.Witnesses, i)
 			isAlwaysWritten := other.pointers == field.pointers && !other.omitEmpty && !other.omitZero
-			omitted.hasSureWitness = omitted.hasSureWitness || isAlwaysWritten
+			omitted.HasSureWitness = omitted.HasSureWitness || isAlwaysWritten
 		}
 	}
 	return omitted
@@ -77,27 +77,16 @@ type Zeros struct {
 	nested  bool            // the fields inside a cell have columns too
 	filled  map[string]bool // the columns that have got a zero
 	unknown map[string]bool // the columns that may lack a zero which Zeros cannot supply
-
-	objects int                    // number of the objects that Watch has seen
-	watched map[string]*watchedKey // their keys
-}
-
-// watchedKey describes the values of a key in records without a schema.
-type watchedKey struct {
-	count int // number of the objects that have the key
-	// isRuledOut means that no zeros were omitted: some value is 0, false, or neither a number nor
-	// a bool.
-	isRuledOut bool
 }
 
 // NewZeros returns the Zeros for a table of a format.
 func NewZeros(f Format) *Zeros {
-	return &Zeros{nested: f == Parquet, filled: map[string]bool{}, unknown: map[string]bool{}, watched: map[string]*watchedKey{}}
+	return &Zeros{nested: f == Parquet, filled: map[string]bool{}, unknown: map[string]bool{}}
 }
 
 // Fill returns a valid JSON record with the zeros of its schema, which can be nil.
 func (z *Zeros) Fill(record json.RawMessage, s *Schema) json.RawMessage {
-	if s == nil || !s.omits || isNull(record) {
+	if s == nil || !s.Omits || isNull(record) {
 		return record
 	}
 	return z.appendFilled(nil, trimBlank(record), s, "")
@@ -105,7 +94,7 @@ func (z *Zeros) Fill(record json.RawMessage, s *Schema) json.RawMessage {
 
 // FillEntries is like Fill for a map whose values are records.
 func (z *Zeros) FillEntries(object json.RawMessage, s *Schema) json.RawMessage {
-	if !s.omits || isNull(object) {
+	if !s.Omits || isNull(object) {
 		return object
 	}
 	b := []byte{'{'}
@@ -117,7 +106,7 @@ func (z *Zeros) FillEntries(object json.RawMessage, s *Schema) json.RawMessage {
 
 // appendFilled appends a value with its zeros. prefix begins the names of its fields in notes.
 func (z *Zeros) appendFilled(b, value []byte, schema *Schema, prefix string) []byte {
-	if schema == nil || !schema.omits || !isNested(value) {
+	if schema == nil || !schema.Omits || !isNested(value) {
 		return append(b, value...)
 	}
 	b = append(b, value[0])
@@ -150,17 +139,17 @@ func (z *Zeros) appendFilled(b, value []byte, schema *Schema, prefix string) []b
 // appendOmitted appends the members for the fields that an object lacks because they are zero.
 func (z *Zeros) appendOmitted(b []byte, fields []SchemaField, present []bool, prefix string) []byte {
 	for i, f := range fields {
-		omitted := f.Schema.omission
+		omitted := f.Schema.Omission
 		if omitted == nil || present[i] {
 			continue
 		}
-		fieldExists := omitted.witnesses == nil || slices.ContainsFunc(omitted.witnesses, func(j int) bool { return present[j] })
+		fieldExists := omitted.Witnesses == nil || slices.ContainsFunc(omitted.Witnesses, func(j int) bool { return present[j] })
 		switch {
-		case fieldExists && omitted.zero != nil:
-			b = append(appendKey(b, appendText(nil, f.Name)), omitted.zero...)
+		case fieldExists && omitted.Zero != nil:
+			b = append(appendKey(b, appendText(nil, f.Name)), omitted.Zero...)
 			z.MarkFilled(prefix + f.Name)
 		// The zero is unknown, or the record does not show whether the embedded pointer is nil.
-		case fieldExists || !omitted.hasSureWitness:
+		case fieldExists || !omitted.HasSureWitness:
 			z.MarkUnknown(prefix + f.Name)
 		}
 	}
@@ -173,38 +162,8 @@ func (z *Zeros) MarkFilled(column string) { z.filled[column] = true }
 // MarkUnknown records that a column lacks such a zero.
 func (z *Zeros) MarkUnknown(column string) { z.unknown[column] = true }
 
-// Watch collects signs of omitted zeros from a valid JSON record: keys that only some records have,
-// and whose values are never 0 or false. It ignores a record whose schema is known. The schema can
-// be nil.
-func (z *Zeros) Watch(record json.RawMessage, s *Schema) {
-	record = trimBlank(record)
-	if (s != nil && s.Kind != Any) || shapeOf(record) != ObjectShape {
-		return
-	}
-	z.objects++
-	for name, value := range Parts(record) {
-		key := z.watched[name]
-		if key == nil {
-			if len(z.watched) == MaxColumns {
-				continue
-			}
-			key = &watchedKey{}
-			z.watched[name] = key
-		}
-		key.count++
-		isNonZero := string(value) == "true" || (isJSONNumber(value) && string(value) != "0")
-		key.isRuledOut = key.isRuledOut || !isNonZero
-	}
-}
-
 // Notes names the columns that have got zeros, and those that may lack some.
 func (z *Zeros) Notes() (notes []string) {
-	doubtful := map[string]bool{}
-	for name, key := range z.watched {
-		if key.count < z.objects && !key.isRuledOut {
-			doubtful[name] = true
-		}
-	}
 	add := func(columns map[string]bool, format string) {
 		if len(columns) > 0 {
 			notes = append(notes, fmt.Sprintf(format, columnList(slices.Sorted(maps.Keys(columns)))))
@@ -212,7 +171,6 @@ func (z *Zeros) Notes() (notes []string) {
 	}
 	add(z.filled, "farm wrote the zeros that omitempty or omitzero omits in %s; use a pointer for a value that can be missing")
 	add(z.unknown, "cells of %s are empty where omitempty or omitzero omits a value; remove the option from the tag to keep all values")
-	add(doubtful, "cells of %s are empty where results lack the key; if a tag with omitempty or omitzero omits 0 or false there, remove the option")
 	return notes
 }
 

@@ -58,13 +58,3 @@ func TestZerosOfOmittedFields(t *testing.T) {
 		}
 	}
 }
-
-func TestZerosOfRecordsWithoutSchema(t *testing.T) {
-	z := NewZeros(CSV)
-	for _, record := range []string{`{"all":1,"n":4,"ok":true,"kept":0,"text":"a"}`, `{"all":2}`, `null`} {
-		z.Watch(json.RawMessage(record), nil)
-	}
-	if notes := z.Notes(); len(notes) != 1 || !strings.HasPrefix(notes[0], `cells of "n", "ok" are empty`) {
-		t.Errorf("the notes are %q", notes)
-	}
-}

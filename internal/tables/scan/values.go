@@ -94,6 +94,39 @@ func (v *Values) Next() (value []byte, line int, err error) {
 	return value, line, nil
 }
 
+// NextLines returns the next lines of JSON Lines, as far as they have arrived and accept reports true for
+// them. It skips the parser, so accept must report true only for valid JSON. Each line ends with \n.
+func (v *Values) NextLines(accept func(line []byte) bool) []byte {
+	rest, isAtLineEnd := bytes.CutPrefix(v.text.window(), newline)
+	if !v.HasLines || v.split || !isAtLineEnd {
+		return nil
+	}
+	size := 0
+	for {
+		n := bytes.IndexByte(rest[size:], '\n')
+		if n < 0 || !accept(rest[size:size+n]) {
+			break
+		}
+		size += n + 1
+	}
+	if size < minLinesBytes {
+		return nil
+	}
+	lines := bytes.Clone(rest[:size])
+	v.text.Skip(size) // the last line end stays, as after Next
+	v.restartParser()
+	return lines
+}
+
+// minLinesBytes is the size from which lines are worth the restart of the parser.
+const minLinesBytes = 64
+
+// restartParser lets a new parser begin at the window.
+func (v *Values) restartParser() {
+	v.text.readOffset, v.text.consumed = 0, 0 // a new parser counts its offsets from here
+	v.parser = newParser(v.text)
+}
+
 // parseError returns the error for a value that the parser cannot read. In JSON Lines, it parses
 // the line again on its own to find the cause, and skips it.
 func (v *Values) parseError(err error) error {
@@ -122,8 +155,7 @@ func (v *Values) skipBroken(err error) error {
 		return err
 	}
 	v.text.Skip(n)
-	v.text.readOffset, v.text.consumed = 0, 0 // a new parser counts its offsets from here
-	v.parser = newParser(v.text)
+	v.restartParser()
 	return BrokenLineError{cause}
 }
 

@@ -14,6 +14,7 @@ import (
 	"farm/internal/base/wire/frame"
 	"farm/internal/command/argv"
 	"farm/internal/tables/records"
+	"farm/internal/value/gotypes"
 )
 
 // Input has the arguments of one call.
@@ -26,10 +27,10 @@ type Input struct {
 type Converter struct {
 	stage        *Stage
 	parameters   *records.Type
-	types        []*records.Type   // of the arguments; an element is nil if the function takes any JSON
-	signatureErr error             // the function cannot take these arguments at all
-	fitter       *records.Products // adapts the JSON of a result to the type of its parameter
-	lists        *Input            // the converted Stage.Lists, with commas between them; nil before their first use
+	types        []*records.Type // of the arguments; an element is nil if the function takes any JSON
+	signatureErr error           // the function cannot take these arguments at all
+	fitter       *records.Values // adapts the JSON of a result to the type of its parameter
+	lists        *Input          // the converted Stage.Lists, with commas between them; nil before their first use
 }
 
 // NewConverter returns the converter for a function. parameters is a result of records.Parameters,
@@ -39,7 +40,7 @@ func NewConverter(s *Stage, parameters *records.Type, strict bool) *Converter {
 		stage:      s,
 		parameters: parameters,
 		types:      make([]*records.Type, len(s.Jobs)),
-		fitter:     records.NewProducts(strict),
+		fitter:     records.NewValues(records.ValueOptions{Strict: strict}),
 	}
 	if parameters != nil && !parameters.TakesNothing() {
 		c.types, c.signatureErr = parameters.Arguments(len(s.Jobs))
@@ -83,6 +84,19 @@ func (c *Converter) Convert(packed []byte) (in Input, err error) {
 		in.JSON = append(in.JSON, ']')
 	}
 	return in, r.Done()
+}
+
+// Plain returns the JSON in a packed input that is one result without an exact form, and otherwise
+// nil. A caller that can read this JSON as it is need not call Convert.
+func (c *Converter) Plain(packed []byte) []byte {
+	if len(c.types) != 1 || len(c.stage.Lists) > 0 || len(packed) == 0 || packed[0] != valueForm {
+		return nil
+	}
+	r := wire.NewReader(packed[1:])
+	if json, exact := r.Bytes(), r.Bytes(); len(exact) == 0 {
+		return json
+	}
+	return nil
 }
 
 // convertLists converts the arguments that have all results of a job, each to a JSON array.
@@ -131,10 +145,14 @@ func (c *Converter) appendArgument(in *Input, r *wire.Reader, typ *records.Type,
 		}
 	}
 	in.JSON = append(withComma(in.JSON), json...)
-	// A tuple spreads one result over several parameters, so no parameter has the type of the exact
-	// encoding.
-	if isOneValue := typ == nil || !typ.Tuple; isOneValue && len(exact) > 0 {
+	switch {
+	case len(exact) == 0:
+	case typ == nil || !typ.Tuple:
 		in.Exact = frame.AppendExact(in.Exact, c.pathOf(argument, element), exact)
+	case len(c.types) == 1 && gotypes.IsTuple(exact): // several results fill several parameters, which get their zones from it
+		for parameter := range typ.Fields {
+			in.Exact = frame.AppendExact(in.Exact, []int{parameter}, exact)
+		}
 	}
 	return nil
 }

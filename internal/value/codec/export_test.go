@@ -11,6 +11,5 @@ const (
 
 var (
 	AppendTime = appendTime
-	ParseTime  = parseTime
 	FixedZone  = fixedZone
 )

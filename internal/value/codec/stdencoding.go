@@ -170,7 +170,7 @@ var specialEncodings = map[reflect.Type]*Encoding{
 	reflect.TypeFor[time.Time](): {
 		Encode: func(p unsafe.Pointer) ([]byte, error) { return encodeTime(*(*time.Time)(p)) },
 		Decode: func(p unsafe.Pointer, b []byte) (err error) {
-			*(*time.Time)(p), err = parseTime(b)
+			*(*time.Time)(p), err = ParseTime(b)
 			return err
 		},
 		ToJSON: func(b []byte) (any, error) {

@@ -63,7 +63,7 @@ func (w *writer) checkKeyZone(t time.Time) error {
 		return nil
 	}
 	// Encode and decode the time as a trial, and see whether it gets the same zone again.
-	if loaded, err := parseTime(appendTime(nil, t)); err == nil && loaded.Location() != t.Location() {
+	if loaded, err := ParseTime(appendTime(nil, t)); err == nil && loaded.Location() != t.Location() {
 		return w.refuse("%s", reasonKeyZone)
 	}
 	return nil

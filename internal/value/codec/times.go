@@ -145,9 +145,9 @@ func isFixed(t time.Time) bool {
 	return true
 }
 
-// parseTime decodes a time. A named zone has the rules of this machine, which can be older or newer
+// ParseTime decodes a time. A named zone has the rules of this machine, which can be older or newer
 // than those with which the time was encoded. The instant is the same in any case.
-func parseTime(b []byte) (time.Time, error) { return parseTimeIn(b, decodedZone) }
+func ParseTime(b []byte) (time.Time, error) { return parseTimeIn(b, decodedZone) }
 
 // ParseClock decodes a time with the offset with which it was encoded, on any machine.
 func ParseClock(b []byte) (time.Time, error) {

@@ -75,8 +75,9 @@ func hasAnyMethod(methods func(name, method string) bool, names ...string) func(
 
 // CheckShown checks whether jsonText, which was written for a root with the options opt, shows all
 // data of that root. If opt.Gaps is nil, the text is the JSON of encoding/json. The warning names
-// data that the text lacks, except in fields with the tag `json:"-"`. If the text has only {} for
-// that data, CheckShown returns a *codec.MismatchError instead.
+// data that the text lacks, except in fields with the tag `json:"-"`. That is only the state
+// of a library's type, such as a random generator. For the user's own data, and if the text has only
+// {} for the data, CheckShown returns a *codec.MismatchError instead.
 func CheckShown(unit []byte, index int, jsonText []byte, opt valuejson.MarshalOptions) (warning string, err error) {
 	if !MayHaveGaps(unit) || (opt.Gaps != nil && opt.Gaps.IsEmpty()) {
 		return "", nil
@@ -87,14 +88,11 @@ func CheckShown(unit []byte, index int, jsonText []byte, opt valuejson.MarshalOp
 	if lacking == nil {
 		return "", nil
 	}
-	// Missing data is only a warning, unless the JSON shows nothing at all of the struct that has
-	// it.
 	emptied := lacking
 	if hasValues := len(bytes.Trim(jsonText, "[]{},")) > 0; hasValues {
-		// This search looks only for a struct that JSON shows as {}. isPartial excludes all other
-		// gaps.
+		// With opt.Gaps, the text has all unexported fields of the user's types.
 		isPartial := func(p part, f jsonfields.Field[int]) bool {
-			return opt.Gaps != nil || isTagged(p, f) || codec.IsLibrary(p.desc().Pkg) || len(valuejson.Fields(p.typ, p.Shape)) > 0
+			return opt.Gaps != nil || isTagged(p, f) || codec.IsLibrary(p.desc().Pkg)
 		}
 		s := partSearch{skips: hasAnyMethod(opt.Methods, "MarshalJSON", "MarshalText", InGoForm)}
 		emptied = s.findIn(unit, index, dataInGapsTest(nil, isPartial))
@@ -102,7 +100,7 @@ func CheckShown(unit []byte, index int, jsonText []byte, opt valuejson.MarshalOp
 	if emptied == nil {
 		return "value" + lacking.Path + " has data that this JSON does not show", nil
 	}
-	emptied.Reason = "JSON would have only {} for this data: let a cell copy it into numbers, texts or exported fields, " +
+	emptied.Reason = "JSON cannot show this data: let a cell copy it into numbers, texts or exported fields, tag its field `json:\"-\"`, " +
 		"or read the variable in Go with tasks.DeclareVar"
 	return "", emptied
 }

@@ -98,6 +98,7 @@ const (
 	OwnSlotsLevel    = 8  // a deployment with slots
 	EngineLevel      = 10 // a task with a default engine
 	ProductsLevel    = 12 // a task that gets products of earlier jobs; workers with handlers announce it too
+	BlocksLevel      = 13 // a batch whose inputs and results are compressed, a task that reads such results, and a refold
 )
 
 // IsLevel reports whether a capability names a feature level.

@@ -13,19 +13,21 @@ import (
 // stops between two inputs, and reports the results that it has. New tasks get the unstarted
 // inputs.
 //
-// The attempt of a large batch is also only a trial. If it fails, the farm discards the attempt and
-// divides the task into batches of the usual size. A trial that cannot yield, for example in a
-// program of an earlier release, fails after TrialTime.
+// The attempt of a large batch is also only a trial. If it fails, and not only for a few inputs that it
+// names, the farm discards the attempt and divides the task into batches of the usual size. A trial
+// that cannot yield, for example in a program of an earlier release, fails after TrialTime.
 
 const (
 	// UsualBatch is the greatest number of inputs in a batch that is no trial.
 	UsualBatch = 256
-	// LargeBatch is the greatest number of inputs in a trial.
+	// LargeBatch is the greatest number of inputs in a trial without a block.
 	LargeBatch = 4096
-	// YieldTime is the time after which an automatic batch starts no further input. It is five
-	// times the duration at which clients aim, so that a busy machine alone rarely makes a batch
-	// yield.
+	// BlockBatch is the greatest number of inputs in a block.
+	BlockBatch = 65_536
+	// YieldTime is the time after which an automatic batch starts no further input.
 	YieldTime = 500 * time.Millisecond
+	// YieldBytes is the size of the results at which it does the same.
+	YieldBytes = 8 << 20
 	// TrialTime is the time that all inputs of a trial have together, unless it can yield.
 	TrialTime = 2 * time.Second
 	// maxTrials is the number of attempts after which a large batch runs like any other. It ends

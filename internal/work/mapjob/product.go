@@ -2,6 +2,7 @@ package mapjob
 
 import (
 	"fmt"
+	"slices"
 
 	"farm/internal/api"
 )
@@ -52,11 +53,14 @@ type Files struct {
 type Result struct {
 	JSON    []byte
 	Exact   []byte // the value in farm's own encoding, if the job has it and JSON lacks something
-	Missing string // the reason why there is no JSON
+	Missing string // the reason why there is no JSON, or why it lacks data
 }
 
+// LacksJSON reports whether a result for which Outcome.Missing has a reason has no JSON at all.
+// Otherwise its JSON lacks some fields, which the exact form has.
+func LacksJSON(stored []byte) bool { return len(stored) == 0 || string(stored) == "null" }
+
 // ResultAt returns the result of the input with an index in a task. That input must have succeeded.
-// A result without JSON has only the field Missing.
 func ResultAt(outcome *api.Outcome, index int) Result {
 	result := Result{JSON: elementAt(outcome.GetResults(), index), Exact: elementAt(outcome.GetEncoded(), index)}
 	// Both Encoded and Exact can have the result in farm's own encoding.
@@ -66,14 +70,12 @@ func ResultAt(outcome *api.Outcome, index int) Result {
 	if len(outcome.GetResults()) == 0 { // a command or a handler has one input
 		result.JSON, result.Missing = outcome.GetValue(), outcome.GetValueMissing()
 	}
-	for _, m := range outcome.GetMissing() {
-		if int(m.GetIndex()) == index {
-			result.Missing = m.GetError().GetMessage()
-		}
+	if e := ErrorAt(outcome.GetMissing(), index); e != nil {
+		result.Missing = e.Message
 	}
 	switch {
-	case result.Missing != "":
-		return Result{Missing: result.Missing}
+	case result.Missing != "" && LacksJSON(result.JSON):
+		return Result{Exact: result.Exact, Missing: result.Missing}
 	case len(result.JSON) > 0:
 		return result
 	case len(outcome.GetResults()) == 0 && index == 0: // a handler can return nothing
@@ -81,6 +83,15 @@ func ResultAt(outcome *api.Outcome, index int) Result {
 		return result
 	}
 	return Result{Missing: "its task has no result for it"}
+}
+
+// ErrorAt returns the error that a list, which is sorted by index, has for one input, or nil.
+func ErrorAt(list []*api.InputError, index int) *api.TaskError {
+	i, found := slices.BinarySearchFunc(list, index, func(e *api.InputError, index int) int { return int(e.GetIndex()) - index })
+	if !found {
+		return nil
+	}
+	return list[i].GetError()
 }
 
 func elementAt(list [][]byte, index int) []byte {

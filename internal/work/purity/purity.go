@@ -62,12 +62,14 @@ type analysis struct {
 func (p Program) Check(function string) *api.Finding {
 	main := p.Packages[len(p.Packages)-1].Types
 	var names []string
-	imports := main.Imports()
+	var generator string // the type of a changed variable that is a random generator
 	for v, changedIn := range p.changes(main.Scope().Lookup(function)) {
 		name := v.Name()
 		if v.Pkg() != main {
 			name = v.Pkg().Name() + "." + name
-			imports = slices.Concat(imports, v.Pkg().Imports(), []*types.Package{v.Pkg()})
+		}
+		if typ := v.Type().String(); strings.Contains(typ, "math/rand") || strings.HasPrefix(v.Pkg().Path(), "math/rand") {
+			generator = max(generator, typ+v.Pkg().Path())
 		}
 		if changedIn != function {
 			name += " (in " + changedIn + ")"
@@ -82,15 +84,16 @@ func (p Program) Check(function string) *api.Finding {
 	if len(names) > 1 {
 		noun = "variables"
 	}
-	// The advice uses the version of package rand that the code imports.
-	sourceExample := "rand.NewPCG(7, uint64(n))"
-	if slices.ContainsFunc(imports, func(i *types.Package) bool { return i.Path() == "math/rand" }) {
-		sourceExample = "rand.NewSource(int64(n))"
+	advice := "Use a local variable"
+	switch { // the advice for a generator uses its version of package rand
+	case strings.Contains(generator, "math/rand/v2"):
+		advice += ", and seed the generator from the input n: rng := rand.New(rand.NewPCG(7, uint64(n)))"
+	case generator != "":
+		advice += ", and seed the generator from the input n: rng := rand.New(rand.NewSource(int64(n)))"
 	}
-	const text = "%s changes the package %s %s, so its results would depend on how farm divides the inputs. " +
-		"Use a local variable, and seed a generator from the input n: rng := rand.New(%s). " +
+	const text = "%s changes the package %s %s, so its results would depend on how farm divides the inputs. %s. " +
 		"If a variable cannot change a result, like a memo table, write the line %s above its declaration"
-	return warning.RefusalOfNew(warning.PackageVariables, function, text, function, noun, strings.Join(names, ", "), sourceExample, Mark)
+	return warning.RefusalOfNew(warning.PackageVariables, function, text, function, noun, strings.Join(names, ", "), advice, Mark)
 }
 
 // changes returns the variables that a call of a function changes, each with the name of the

@@ -19,11 +19,11 @@ const (
 
 	NoFunction   = "no-function"   // the source does not declare the function or the fold
 	TakesContext = "takes-context" // a function of a cell has a context.Context
-	FoldTypes    = "fold-types"    // the fold would miss a part of the results
 )
 
 // The codes of findings that refuse only a new job.
 const (
+	FoldTypes        = "fold-types"        // the results do not fit the fold
 	HiddenResult     = "hidden-result"     // the results contain a struct without exported fields
 	OmittedField     = "omitted-field"     // their JSON lacks an exported field
 	PackageVariables = "package-variables" // the function changes package variables
@@ -31,10 +31,9 @@ const (
 
 // The codes of warnings.
 const (
-	FoldJSON      = "fold-json"      // results can change on their way to the fold
 	ConcreteError = "concrete-error" // the last result has a type of its own, and counts as the error
 	NoSpeculation = "no-speculation" // the job asks for second attempts, and gets none
-	InputJSON     = "input-json"     // a part of an input does not reach the function, or a field stays zero
+	InputJSON     = "input-json"     // a job does not keep an input as it was given, or continues without converting its inputs
 	UnfitInput    = "unfit-input"    // the function cannot read an input, which will therefore fail
 	Unchecked     = "unchecked"      // the farm could not check the code or the inputs
 	Unfollowed    = "unfollowed"     // a reused result can depend on a file that farm does not compare, or a continued job keeps a setting

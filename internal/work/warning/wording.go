@@ -3,6 +3,8 @@ package warning
 import (
 	"strconv"
 	"strings"
+
+	"farm/internal/base/text/plainjson"
 )
 
 // The files whose names begin with "wording" are the one place that reads the text of farm's own
@@ -57,3 +59,6 @@ func IsCircling(cause string) bool { return strings.HasPrefix(cause, "returned: 
 // UniqueKeyHeld reports whether the problem of a schedule is that another task holds its unique
 // key.
 func UniqueKeyHeld(problem string) bool { return strings.HasSuffix(problem, " has the unique key") }
+
+// LosesField reports whether an input has failed because the JSON of its result would lack a field.
+func LosesField(message string) bool { return strings.Contains(message, plainjson.ExportAdvice) }

@@ -19,6 +19,10 @@ const unreadableWork = "\xff"
 func addFoldInputs(state *scheduler.State, task *record.Task, assignment *api.Assign) {
 	assignment.Fold = true
 	assignment.Work = apiconv.FoldWork(state, task)
+	assignment.Further = furtherOf(state, task)
+	if task.IsRefold() { // it has no results of its own
+		return
+	}
 	work, _ := apiconv.Work(task) // the worker reports unreadable work
 	source := state.InputOf(task, task.FoldOf)
 	if source == nil {
@@ -48,4 +52,26 @@ func addFoldInputs(state *scheduler.State, task *record.Task, assignment *api.As
 		}
 	}
 	transfer.FoldInputs(assignment, &outcome, work.GetFoldPart())
+}
+
+// furtherOf returns the feed of the results that a fold task may take besides its own, or nil.
+func furtherOf(state *scheduler.State, task *record.Task) *api.Feed {
+	further := state.Pipelines.FurtherOf(task)
+	if further.Count == 0 {
+		return nil
+	}
+	job := state.Job(task.Job)
+	feed := &api.Feed{Job: job.ID, Created: job.Created, First: further.First, Count: further.Count, Stops: further.Stops, Resets: further.Resets}
+	feed.Products = fillPage(state.Pipelines.OwnProducts(job, further.Span), feed, feed.First, requestedPage)
+	return feed
+}
+
+// furtherPage returns a page of such a feed. The attempt may read all results of its own job.
+func furtherPage(state *scheduler.State, task *record.Task, req *api.ProductRequest) []*api.ProductRange {
+	job := state.Job(task.Job)
+	if job == nil || req.First >= req.End || req.End > job.Inputs {
+		return nil
+	}
+	feed := &api.Feed{Job: job.ID, First: req.First, Count: req.End - req.First}
+	return fillPage(state.Pipelines.OwnProducts(job, record.Span{First: feed.First, Count: feed.Count}), feed, feed.First, requestedPage)
 }

@@ -1,6 +1,7 @@
 package leases
 
 import (
+	"iter"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
@@ -76,6 +77,9 @@ func (s *Session) Products(state *scheduler.State, req *api.ProductRequest) []*a
 	if attempt := task.LiveAttempt(req.Attempt); attempt == nil || attempt.Worker != s.worker || attempt.Incarnation != s.incarnation {
 		return nil
 	}
+	if task.FoldOf != "" {
+		return furtherPage(state, task, req)
+	}
 	earlier := state.Pipelines.EarlierOf(task)
 	if uint64(req.Feed) >= uint64(len(earlier)) || earlier[req.Feed].Use == record.AfterAll {
 		return nil
@@ -90,20 +94,24 @@ func (s *Session) Products(state *scheduler.State, req *api.ProductRequest) []*a
 // readPage returns the products of a feed from a position on. The page has at least one product,
 // unless the feed ends before that position. feedIndex is the feed's place among those of the task.
 func readPage(state *scheduler.State, task *record.Task, feedIndex int, feed *api.Feed, first uint64, limits pageLimits) []*api.ProductRange {
+	// Spawned counts the tasks that other tasks have submitted into the job.
+	if feed.All && state.Job(feed.Job).Spawned > 0 && first < feed.First+feed.Count {
+		const text = "job %s has tasks that its inputs have submitted, and their results would be missing: combine all results with a fold instead"
+		return []*api.ProductRange{{Count: 1, Error: mapjob.InputErrorf(mapjob.Unusable, text, feed.Job).TaskError}}
+	}
+	return fillPage(state.Pipelines.Products(task, feedIndex, first), feed, first, limits)
+}
+
+// fillPage returns a page with the first of the products, which are those of a feed from a position on.
+func fillPage(products iter.Seq[record.Product], feed *api.Feed, first uint64, limits pageLimits) []*api.ProductRange {
 	p := page{remaining: limits}
 	next, end := first, feed.First+feed.Count
-	// Spawned counts the tasks that other tasks have submitted into the job.
-	if feed.All && state.Job(feed.Job).Spawned > 0 && next < end {
-		const text = "job %s has tasks that its inputs have submitted, and their results would be missing: combine all results with a fold instead"
-		p.addError(mapjob.InputErrorf(mapjob.Unusable, text, feed.Job).TaskError)
-		return p.ranges
-	}
-	for product := range state.Pipelines.Products(task, feedIndex, first) {
+	for product := range products {
 		if p.isFull(product.Task) {
 			return p.ranges
 		}
 		p.add(product)
-		next++
+		next += 1 + product.Following
 	}
 	if next < end {
 		const text = "the farm no longer keeps the result of input %d of job %s: repeat the pipeline"
@@ -154,13 +162,14 @@ func (p *page) add(product record.Product) {
 		return
 	case outcome == nil:
 		p.addError(mapjob.InputErrorf(mapjob.Unusable, "the farm cannot read the outcome of task %s: repeat the pipeline without --reuse", product.Task.ID).TaskError)
+		p.ranges[len(p.ranges)-1].Count += uint32(product.Following)
 		return
 	}
 	if product.Task != p.lastTask { // a product of the same task extends the last range
 		p.beginRange(product, outcome)
 	}
 	productRange := p.ranges[len(p.ranges)-1]
-	productRange.Count++
+	productRange.Count += 1 + uint32(product.Following)
 	if productRange.LargeResult != nil { // the worker fetches these results itself
 		productRange.Partial = uint64(productRange.Count) < product.Task.InputSpan().Count
 		return
@@ -173,7 +182,7 @@ func (p *page) add(product record.Product) {
 // beginRange adds an empty range for the task of a product.
 func (p *page) beginRange(product record.Product, outcome *api.Outcome) {
 	task := product.Task
-	productRange := &api.ProductRange{Results: &api.Outcome{}, Files: transfer.EncodeManifest(task.OutputFiles())}
+	productRange := &api.ProductRange{Results: &api.Outcome{ResultType: outcome.ResultType}, Files: transfer.EncodeManifest(task.OutputFiles())}
 	productRange.IsOutput = isCommand(task)
 	if task.LargeResult != nil {
 		productRange.Results = nil

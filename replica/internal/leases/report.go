@@ -69,7 +69,8 @@ func (s *Session) completeCommand(report *api.Complete) (*record.Complete, error
 		Usage: apiconv.ReportedUsage(report.Usage), Discarded: apiconv.Discarded(report),
 		Named: apiconv.NamedFilesLeft(report), Removes: report.Removes, VotesToStop: report.VotesToStop,
 		StoreInterval: report.Stretch, WorkingCopy: report.Draft, Shortage: report.Shortage,
-		Notes: report.Notes, Oversized: report.Oversized, Undraftable: report.Undraftable,
+		FoldedTo: report.FoldedTo,
+		Notes:    report.Notes, Oversized: report.Oversized, Undraftable: report.Undraftable,
 	}
 	if cmd.LargeResult, err = transfer.DecodeManifest(report.LargeResult); err != nil {
 		return nil, err
@@ -121,7 +122,7 @@ func FailedReport(report *api.Complete, kind string, why error) *api.Complete {
 	return &api.Complete{
 		Task: report.Task, Attempt: report.Attempt, Epoch: report.Epoch, Base: report.Base,
 		Ending: api.Ending_PERMANENT, Cause: kind + ": " + why.Error(),
-		Outcome: outcome, Took: report.Took, Usage: report.Usage, Notes: report.Notes,
+		Outcome: outcome, Took: report.Took, Usage: report.Usage, Notes: report.Notes, FoldedTo: report.FoldedTo,
 	}
 }
 

@@ -262,7 +262,7 @@ func (w *world) retryPipeline(id string, resume bool, done func()) {
 		return
 	}
 	w.openCalls++
-	r := &pipelineRetry{world: w, call: &api.RetryJob{Id: id, Round: j.Round + 1, Resume: resume}, done: done}
+	r := &pipelineRetry{world: w, call: &api.RetryJob{Id: id, Round: j.Round + 1, Resume: resume, FoldAnyOrder: true}, done: done}
 	r.begin()
 }
 

@@ -26,7 +26,9 @@ func (f *chunkFinder) searchProducts(s *scheduler.State, tasks []*record.Task) (
 		for i, earlier := range s.Pipelines.EarlierOf(t) {
 			switch {
 			case earlier.Use == record.FromEach:
-				eachManifest(s, t, i, 0, f.searchManifest)
+				for next, more := uint64(0), true; more && f.missing > 0; {
+					next, more = eachManifest(s, t, i, next, f.searchManifest)
+				}
 			case earlier.Use == record.FromAll && !listed[t.Job]:
 				listed[t.Job] = true
 				fromAllTasks = append(fromAllTasks, t.ID)
@@ -34,6 +36,25 @@ func (f *chunkFinder) searchProducts(s *scheduler.State, tasks []*record.Task) (
 		}
 	}
 	return fromAllTasks
+}
+
+// searchFurther looks in the results that a fold task may take besides its own: those of its job that
+// the fold has not reached, up to the first task that has not ended.
+func (f *chunkFinder) searchFurther(s *scheduler.State, t *record.Task) {
+	job := s.Job(t.Job)
+	if f.missing == 0 || t.FoldOf == "" || job == nil || job.Plan == nil {
+		return
+	}
+	from := min(job.FoldAt, job.Inputs)
+	if t.IsRefold() {
+		from = job.Plan.RefoldAt
+	}
+	for product := range s.Pipelines.OwnProducts(job, record.Span{First: from, Count: job.Inputs - from}) {
+		f.searchManifest(product.Task.LargeResult)
+		if f.missing == 0 || !product.Task.State.Final() {
+			return
+		}
+	}
 }
 
 // searchSet marks the wanted chunks that are in a set as found.
@@ -46,9 +67,7 @@ func (f *chunkFinder) searchSet(chunks map[chunk.Hash]bool) {
 	}
 }
 
-// producersPerRead is the number of finished tasks that a node reads before it unlocks the state. A
-// batch of a stage has at most as many inputs, so searchProducts needs only one call of
-// eachManifest.
+// producersPerRead is the number of finished tasks that a node reads before it unlocks the state.
 const producersPerRead = 4096
 
 // eachManifest calls fn with the manifests of the products that a task gets from one of its earlier

@@ -42,6 +42,9 @@ func (v *Values) OfWorker(worker string, hashes []chunk.Hash) map[chunk.Hash]boo
 			}
 		}
 		fromAllTasks = finder.searchProducts(s, s.Assigned(worker))
+		for _, t := range s.Assigned(worker) {
+			finder.searchFurther(s, t)
+		}
 		if finder.missing == 0 {
 			return
 		}

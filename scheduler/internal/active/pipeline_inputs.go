@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"iter"
 	"slices"
-	"strconv"
 	"strings"
 
 	"farm/scheduler/record"
@@ -90,7 +89,7 @@ func (p *Pipelines) ContinueDigest(job *record.Job) {
 		earlier := p.earlierJob(ref)
 		remaining := record.Span{First: digest.Position, Count: earlier.Inputs - digest.Position}
 		var noHint record.Span
-		for product := range p.productsOf(earlier, remaining, noHint) {
+		for product := range p.productsOf(earlier, remaining, noHint, nil) {
 			// A portion ends only between two batches, so that each batch is decoded once.
 			if beginsBatch := product.Position == product.Batch.First; beginsBatch && spentBytes >= digestPortion {
 				return
@@ -112,6 +111,10 @@ func (p *Pipelines) ContinueDigest(job *record.Job) {
 // own position (FromEach), and completes the result of Look.
 func (p *Pipelines) checkPositions(job *record.Job, task *record.Task, found *record.StageLookup) {
 	inputs := task.InputSpan()
+	// All products of such a batch have the same effect below, so one can stand for them.
+	isUniform := func(batch *record.Task) bool {
+		return !batch.State.Final() || (batch.State == record.Succeeded && task.Options.Fingerprint == nil)
+	}
 	var skipReasons []string // by the index of the input; nil while none is skipped
 	for i, ref := range job.Stage.Earlier {
 		if ref.Use != record.FromEach {
@@ -122,7 +125,7 @@ func (p *Pipelines) checkPositions(job *record.Job, task *record.Task, found *re
 		// searches.
 		found.Facts.Batches = append(found.Facts.Batches, record.Span{})
 		var lastProducer *record.Task
-		for product := range p.productsOf(earlier, inputs, job.Stage.LastBatch[i]) {
+		for product := range p.productsOf(earlier, inputs, job.Stage.LastBatch[i], isUniform) {
 			job.Stage.LastBatch[i] = product.Batch
 			if product.Task != lastProducer { // each task that was read counts for the work budget
 				lastProducer = product.Task
@@ -248,7 +251,8 @@ func (p *Pipelines) awaitedJob(task *record.Task) (jobID, taskID string) {
 }
 
 // Products returns the products that a task gets from the job with an index in EarlierOf, from a
-// position on. It ends early at an input whose task the farm no longer keeps.
+// position on. It ends early at an input whose task the farm no longer keeps. One product
+// stands for all those of a successful batch whose results are in chunks.
 func (p *Pipelines) Products(task *record.Task, index int, from uint64) iter.Seq[record.Product] {
 	ref := p.EarlierOf(task)[index]
 	earlier := p.earlierJob(ref)
@@ -261,7 +265,11 @@ func (p *Pipelines) Products(task *record.Task, index int, from uint64) iter.Seq
 		wanted.Count = earlier.Inputs
 	}
 	from = min(max(from, wanted.First), wanted.End())
-	return p.productsOf(earlier, record.Span{First: from, Count: wanted.End() - from}, hint)
+	return p.productsOf(earlier, record.Span{First: from, Count: wanted.End() - from}, hint, isInChunks)
+}
+
+func isInChunks(batch *record.Task) bool {
+	return batch.State == record.Succeeded && batch.LargeResult != nil
 }
 
 // FirstProducer returns the task that has the first of the Products of a task, or nil.
@@ -274,7 +282,8 @@ func (p *Pipelines) FirstProducer(task *record.Task, index int) *record.Task {
 
 // productsOf returns the products at the wanted positions of a job. It ends early if a batch is
 // missing. The hint is a guess at the batch that has the first position, and can be empty or wrong.
-func (p *Pipelines) productsOf(job *record.Job, wanted, hint record.Span) iter.Seq[record.Product] {
+// The first product of a batch stands for the following ones too if isWhole, which can be nil, says so.
+func (p *Pipelines) productsOf(job *record.Job, wanted, hint record.Span, isWhole func(*record.Task) bool) iter.Seq[record.Product] {
 	return func(yield func(record.Product) bool) {
 		var batch *record.StoredOutcome
 		var batchSpan record.Span
@@ -287,22 +296,27 @@ func (p *Pipelines) productsOf(job *record.Job, wanted, hint record.Span) iter.S
 				batch = &record.StoredOutcome{Task: task}
 				batchSpan = task.InputSpan()
 			}
-			if !yield(p.productAt(job, batch, batchSpan, position)) {
+			product := p.productAt(job, batch, batchSpan, position)
+			if isWhole != nil && isWhole(batch.Task) {
+				product.Following = min(batchSpan.End(), wanted.End()) - position - 1
+			}
+			if !yield(product) {
 				return
 			}
+			position += product.Following
 		}
 	}
 }
 
 // maxBatch is the greatest number of inputs that clients put into one task.
-const maxBatch = 4096
+const maxBatch = 65_536
 
 // batchAt returns the task of a map whose batch has a position, or nil. The ID of such a task is
 // "<job>.<first position>". So unless the hint is right, batchAt tries the IDs from that position
 // downwards.
 func (p *Pipelines) batchAt(job *record.Job, position uint64, hint record.Span) *record.Task {
 	beginningAt := func(first uint64) *record.Task {
-		task := p.tasks.Find(job.ID + "." + strconv.FormatUint(first, 10))
+		task := p.tasks.Find(inputTaskID(job.ID, first))
 		if task == nil || task.Job != job.ID || task.Submitted < job.Created { // an older job can have had the same ID
 			return nil
 		}

@@ -22,7 +22,7 @@ type programSource interface {
 	CheckCall(ctx context.Context, name string) error
 	CheckMethod(name string) error
 	FoldSource(ctx context.Context, name string) (string, error)
-	CheckFoldFits(ctx context.Context, call, fold string) (warning string, err error)
+	CheckFoldFits(ctx context.Context, call, fold string) error
 	checkVariables(ctx context.Context, function string) (*api.Finding, error)
 	parameters(function string) []string
 	origin(ctx context.Context, p *Program) Origin
@@ -129,11 +129,11 @@ func (p *Program) FoldSource(ctx context.Context, call, function string) (string
 		return "", fmt.Errorf("%w: the program of a schedule has no source for the fold %s: give it in Source", conn.ErrInvalid, function)
 	}
 	source, err := p.source.FoldSource(ctx, function)
-	if err == nil {
-		_, err = p.source.CheckFoldFits(ctx, call, function)
-	}
 	if err != nil {
 		return "", conn.Invalid(err)
+	}
+	if err := p.source.CheckFoldFits(ctx, call, function); err != nil {
+		return "", conn.Invalid(fmt.Errorf("the fold %s does not fit the results of %s: %w", function, call, err))
 	}
 	return source, nil
 }

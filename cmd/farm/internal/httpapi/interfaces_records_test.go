@@ -30,7 +30,7 @@ func (x trial) withRecords() generatedJob {
 }
 
 // The same records give the same total everywhere, and each way continues the job of another one. A
-// key that a record lacks stops the command, and gets a warning in Go.
+// key that a record lacks stops the command, and may be absent in Go.
 func (x trial) sameRecords() {
 	j := x.withRecords()
 	for i, w := range ways {
@@ -48,8 +48,7 @@ func (x trial) sameRecords() {
 	must(unverified.Submit(x.t.Context()))(x.t)
 	must(unverified.Fold(x.t.Context()))(x.t)
 	x.wantVariable(partial)
-	doubts := unverified.Doubts()
-	if len(doubts) != 1 || !strings.Contains(doubts[0], `input 0 has no key "ID"`) {
+	if doubts := unverified.Doubts(); len(doubts) > 0 {
 		x.t.Errorf("without Verify, the doubts are %q", doubts)
 	}
 
@@ -65,7 +64,7 @@ func (x trial) sameRecords() {
 // Each way names an input that will fail before anything runs. HTTP refuses it, unless the request
 // expects failures.
 func (x trial) unfitInput() {
-	const message = "which does not fit int"
+	const message = "is not a number"
 	j := x.named(x.generate())
 	j.numbers, j.last = []int{1, 2}, "x"
 	if found := must(x.libraryRun(j).Verify(x.t.Context()))(x.t); len(found) != 1 || found[0].Code != warning.UnfitInput {
@@ -118,19 +117,20 @@ func F(l Line) int {
 }
 
 // Jobs and single tasks read a key with the words of a field. If its value does not fit, the input
-// runs with a warning.
+// fails.
 func (x trial) similarKeys() {
 	const source = `import "time"
-type Line struct{ UnitPrice int; CreatedAt time.Time; RawData []byte; ShipTo struct{ Zip int } }
+type Line struct{ UnitPrice int; CreatedAt time.Time; ShipTo struct{ Zip int } }
 func F(l Line) int { return l.UnitPrice + 1000 }`
-	const inputs = `"call":"F","inputs":[{"unit_price":5,"created_at":"yesterday","raw_data":"*","ship_to":{"zip":"N1"}}]`
-	const warning = "does not fit the field CreatedAt, which stays zero"
+	const inputs, unfit = `"call":"F","inputs":[{"unit_price":5,"ship_to":{"zip":"1"}}]`, `"call":"F","inputs":[{"created_at":"yesterday"}]`
 	id := x.named(generatedJob{}).id
-	x.send("POST jobs?wait=2m", cell(source, inputs, fmt.Sprintf(`"id":%q`, id)), http.StatusCreated, `"state":"succeeded"`, warning)
+	x.send("POST jobs?wait=2m", cell(source, inputs, fmt.Sprintf(`"id":%q`, id)), http.StatusCreated, `"state":"succeeded"`)
 	x.send("GET jobs/"+id+"/results", "", http.StatusOK, ":1005")
+	x.send("POST jobs", cell(source, unfit), http.StatusBadRequest, "is not a time")
 	space := fmt.Sprintf(`"namespace":%q`, id)
 	for _, declaring := range []string{source, ""} {
-		x.send("POST tasks?wait=2m", cell(declaring, inputs, space), http.StatusCreated, "[1005]", warning)
+		x.send("POST tasks?wait=2m", cell(declaring, inputs, space), http.StatusCreated, "[1005]")
+		x.send("POST tasks?wait=2m", cell(declaring, unfit, space), http.StatusCreated, `"state":"failed"`, "is not a time")
 	}
 }
 
@@ -179,7 +179,7 @@ func Add(s Sum) int { total += s.NumReads; return total }`
 
 	j := x.named(x.generate())
 	j.mistake, j.records = strings.NewReplacer(j.source(), source), []any{"count"}
-	if _, said, _ := x.mapCommand(j); !strings.Contains(said, `the key "count" fills no field of Sum`) {
+	if _, said, _ := x.mapCommand(j); !strings.Contains(said, `no key is called NumReads`) || strings.Contains(said, "farm job retry") {
 		x.t.Errorf("the command says %q", said)
 	}
 }

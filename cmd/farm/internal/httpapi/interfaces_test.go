@@ -30,7 +30,7 @@ var (
 		declaration, typ, value string
 		findings                [len(someResults)]string
 	}{
-		{"", "int", "x", [...]string{"", "fold-json", "fold-types"}},
+		{"", "int", "x", [...]string{"", "", "fold-types"}},
 		{"", "string", "len(x)", [...]string{"fold-types", "fold-types", "fold-types"}},
 		{"type Part struct{ N int }", "Part", "x.N", [...]string{"fold-types", "fold-types", ""}},
 		{"type Part struct{ Count int }", "Part", "x.Count", [...]string{"fold-types", "fold-types", "fold-types"}},
@@ -132,6 +132,7 @@ func TestInterfacesAgree(t *testing.T) {
 	run("unread results", seeds.Chosen(), trial.unreadResults)
 	run("source", seeds.Chosen(), trial.badSource)
 	for seed := range seeds.Range(1, 3) {
+		run("values", seed, trial.generatedValues)
 		run("last input", seed, trial.badLastInput)
 		run("failure", seed, trial.stoppedByFailure)
 		run("cancelled", seed, trial.cancelled)
@@ -185,7 +186,7 @@ func (x trial) badSource() {
 // compareFindings checks that all ways refuse a job for the same reason, or give it the same
 // warning and its total.
 func (x trial) compareFindings(j generatedJob, code string) {
-	refuses := code != "" && code != "fold-json"
+	refuses := code != ""
 	var reason string
 	for _, w := range ways { // the library is the first
 		j = x.named(j)

@@ -46,6 +46,8 @@ type JobRetry struct {
 	Memory  int64  `json:"memory,omitempty" about:"bytes of memory that each attempt needs"`
 	Timeout string `json:"timeout,omitempty" about:"time limit of an attempt, such as 2h"`
 	Retries int    `json:"retries,omitempty" about:"least number of attempts that may follow failed ones"`
+
+	FoldAnyOrder bool `json:"fold_any_order,omitempty" about:"add the new results to the total of the fold, instead of folding all results again in their order"`
 }
 
 // jobAfterWait waits for a job if the request asks for that, and returns it.
@@ -141,7 +143,7 @@ func retryJob(c *call) error {
 	}
 	// The farm numbers the retries of a job. A repeated request names the same number, so it only
 	// completes that retry.
-	retry := tasks.RetryOptions{CPUs: options.CPUs, Memory: options.Memory, Number: first.retries + 1}
+	retry := tasks.RetryOptions{CPUs: options.CPUs, Memory: options.Memory, Number: first.retries + 1, FoldAnyOrder: request.FoldAnyOrder}
 	if now.inPipeline {
 		retry.Number = 0 // the retry of a pipeline has no number
 	}
@@ -193,6 +195,9 @@ func listResults(c *call) error {
 		page := ResultPage{Results: []Result{}, Next: stored.Next, Incomplete: rewordForHTTP(stored.Incomplete)}
 		for _, input := range stored.Results {
 			result := Result{Position: input.Position, Task: input.Task, State: input.State, Input: input.Input, Value: input.Value}
+			if input.Error != nil && input.State == tasks.Succeeded { // only a caller in Go can read this result
+				result.State = tasks.Failed
+			}
 			if e := input.Error; e != nil {
 				result.Error = &view.ErrorJSON{Kind: e.Kind, Message: rewordForHTTP(e.Message), Stack: e.Stack}
 			}

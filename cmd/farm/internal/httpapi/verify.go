@@ -18,7 +18,7 @@ type StartedJob struct {
 
 // Warning is a doubt about the code, the inputs or the results of a job.
 type Warning struct {
-	Code    string `json:"code" about:"fold-json, concrete-error, hidden-result, omitted-field, package-variables, input-json, unfit-input, no-speculation, unchecked or unfollowed"`
+	Code    string `json:"code" about:"fold-types, concrete-error, hidden-result, omitted-field, package-variables, input-json, unfit-input, no-speculation, unchecked or unfollowed"`
 	Message string `json:"message" about:"text for people"`
 }
 

@@ -36,6 +36,7 @@ type codec struct {
 	key    *codec       // of a map
 	elem   *codec       // of a slice, array, map or pointer
 	fields []field
+	list   reflect.Type // of a map: a slice of its elements
 
 	hasReferences bool // a value refers to other memory, through a slice, map or pointer
 	lossy         bool // JSON can lack something: a type, a time zone, an empty field, or that two references share memory
@@ -96,7 +97,7 @@ func (b *builder) containerCodec(t reflect.Type) *codec {
 		return nil
 	}
 	if c.kind == reflect.Map {
-		c.key = b.codec(t.Key())
+		c.key, c.list = b.codec(t.Key()), reflect.SliceOf(t.Elem())
 		if c.key == nil || (c.key.kind != reflect.String && c.key.kind != reflect.Int) {
 			return nil
 		}

@@ -53,7 +53,7 @@ func TestAgreesWithPackageValue(t *testing.T) {
 		`"2026-01-02T03:04:05.6Z"`:                                                                time.Time{},
 	} {
 		got := reflect.New(reflect.TypeOf(example)).Elem()
-		args := NewArguments([]reflect.Value{got})
+		args := NewArguments([]reflect.Value{got}, false /* needsKeys */)
 		if !args.Set([]byte(text)) || !checkResult(t, got) {
 			t.Errorf("%s is refused", text)
 		}

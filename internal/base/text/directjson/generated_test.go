@@ -21,7 +21,7 @@ var leaves = []any{
 	true, false, 0, 10, 9, -1, math.MaxInt64, int8(-128), uint64(math.MaxUint64),
 	0.0, 0.1, 1e21, 1e-7, float32(1e-6), float32(3e38),
 	"", "{", "é<\u2028", "\"\\\n\x01", "\ufffd",
-	time.Time{}, time.Unix(1e9, 500).UTC(), time.Unix(1e9, 0).In(time.FixedZone("east", 3600)),
+	time.Time{}, time.Unix(1e9, 500).UTC(), time.Unix(1e9, 0).In(time.FixedZone("", 3600)),
 }
 
 func (g generator) leaf() reflect.Value { return reflect.ValueOf(leaves[g.IntN(len(leaves))]) }
@@ -108,7 +108,7 @@ func TestGeneratedValuesAgreeWithPackageValue(t *testing.T) {
 		}
 		j := NewResults(typ, false).JSON(v)
 		got := g.value(typ) // it has the input of an earlier call
-		if !NewArguments([]reflect.Value{got}).Set(j) {
+		if !NewArguments([]reflect.Value{got}, false /* needsKeys */).Set(j) {
 			continue
 		}
 		read++

@@ -3,6 +3,7 @@ package directjson
 import (
 	"bytes"
 	"encoding/json"
+	"math/bits"
 	"reflect"
 	"strconv"
 	"strings"
@@ -14,16 +15,18 @@ import (
 
 // Arguments are the variables for the parameters of a function.
 type Arguments struct {
-	vars   []reflect.Value
-	codecs []*codec
+	vars      []reflect.Value
+	codecs    []*codec
+	needsKeys bool
 }
 
-// NewArguments returns nil unless there are variables, and each has a codec.
-func NewArguments(vars []reflect.Value) *Arguments {
+// NewArguments returns nil unless there are variables, and each has a codec. With needsKeys, Set gives
+// up at an object that lacks the key of a field without the option omitempty.
+func NewArguments(vars []reflect.Value, needsKeys bool) *Arguments {
 	if len(vars) == 0 {
 		return nil
 	}
-	a := &Arguments{vars: vars}
+	a := &Arguments{vars: vars, needsKeys: needsKeys}
 	for _, v := range vars {
 		c := codecOf(v.Type())
 		if c == nil {
@@ -41,7 +44,7 @@ func (a *Arguments) Set(input []byte) bool {
 	if a == nil {
 		return false
 	}
-	r := reader{rest: input}
+	r := reader{rest: input, needsKeys: a.needsKeys}
 	if len(a.vars) == 1 {
 		return r.value(a.codecs[0], a.vars[0]) && len(r.rest) == 0
 	}
@@ -58,8 +61,9 @@ func (a *Arguments) Set(input []byte) bool {
 // reader decodes JSON into variables. Its methods with a parameter v read the next value into v,
 // and return false to give up.
 type reader struct {
-	rest  []byte
-	depth int // interfaces around the current value
+	rest      []byte
+	depth     int // interfaces around the current value
+	needsKeys bool
 }
 
 func (r *reader) skipSpaces() {
@@ -112,7 +116,30 @@ func (r *reader) value(c *codec, v reflect.Value) bool {
 	}
 }
 
+// maxSafeDigits is the number of decimal digits that always fit into an int64.
+const maxSafeDigits = 18
+
+// shortInteger reads a whole number that is neither negative nor near the limit of an int64.
+func (r *reader) shortInteger() (n int64, ok bool) {
+	size := 0
+	for ; size < len(r.rest) && r.rest[size]-'0' <= 9; size++ {
+		n = 10*n + int64(r.rest[size]-'0')
+	}
+	hasLeadingZero := size > 1 && r.rest[0] == '0'
+	if size == 0 || size > maxSafeDigits || hasLeadingZero || (size < len(r.rest) && isInNumber(r.rest[size])) {
+		return 0, false
+	}
+	r.rest = r.rest[size:]
+	return n, true
+}
+
 func (r *reader) number(c *codec, v reflect.Value) bool {
+	if c.kind == reflect.Int && c.bits == 64 {
+		if n, ok := r.shortInteger(); ok {
+			v.SetInt(n)
+			return true
+		}
+	}
 	text := r.peekNumber()
 	r.rest = r.rest[len(text):]
 	if !plainjson.Valid(text) {
@@ -155,7 +182,8 @@ func (r *reader) text() (string, bool) {
 		return "", false
 	}
 	hasEscapes := false
-	for i := 0; i < len(r.rest) && r.rest[i] >= ' '; i++ {
+	plain := plainjson.PlainPrefix(r.rest)
+	for i := plain; i < len(r.rest) && r.rest[i] >= ' '; i++ {
 		switch r.rest[i] {
 		case '\\':
 			hasEscapes = true
@@ -166,7 +194,7 @@ func (r *reader) text() (string, bool) {
 			if hasEscapes {
 				return unquote(r.readSince(start))
 			}
-			return string(text), utf8.Valid(text)
+			return string(text), utf8.Valid(text[plain:])
 		}
 	}
 	return "", false
@@ -250,7 +278,9 @@ func (r *reader) mapEntries(c *codec, v reflect.Value) bool {
 	if !r.consume("{") {
 		return false
 	}
-	v.Set(reflect.MakeMap(v.Type()))
+	// Growing costs more than this guess at the number of entries.
+	end := max(bytes.IndexByte(r.rest, '}'), 0)
+	v.Set(reflect.MakeMapWithSize(v.Type(), bytes.Count(r.rest[:end], []byte(`":`))))
 	key := reflect.New(v.Type().Key()).Elem()
 	elem := reflect.New(v.Type().Elem()).Elem()
 	for !r.consume("}") {
@@ -310,15 +340,20 @@ func (r *reader) object(fields []field, v reflect.Value) bool {
 		if seen != 0 && !r.consume(",") {
 			return false
 		}
-		// Find the unread field whose key comes next.
-		i := 0
+		// Find the unread field whose key comes next. That is usually the first one.
+		i := bits.TrailingZeros64(^seen)
 		for i < len(fields) && (seen&(1<<i) != 0 || !r.consumeKey(fields[i].key)) {
 			i++
 		}
-		if i == len(fields) || !r.consume(":") || !r.value(fields[i].codec, v.Field(i)) {
+		if i >= len(fields) || !r.consume(":") || !r.value(fields[i].codec, v.Field(i)) {
 			return false
 		}
 		seen |= 1 << i
+	}
+	for i := 0; r.needsKeys && i < len(fields); i++ {
+		if seen&(1<<i) == 0 && !fields[i].omitEmpty {
+			return false
+		}
 	}
 	return true
 }
@@ -326,7 +361,7 @@ func (r *reader) object(fields []field, v reflect.Value) bool {
 // consumeKey is like consume, but ignores the case of letters.
 func (r *reader) consumeKey(key string) bool {
 	r.skipSpaces()
-	if len(r.rest) < len(key) || !bytes.EqualFold(r.rest[:len(key)], []byte(key)) {
+	if len(r.rest) < len(key) || (string(r.rest[:len(key)]) != key && !bytes.EqualFold(r.rest[:len(key)], []byte(key))) {
 		return false
 	}
 	r.rest = r.rest[len(key):]

@@ -109,7 +109,7 @@ func (w *Results) time(v reflect.Value) bool {
 	t, _ := reflect.TypeAssert[time.Time](v)
 	_, offset := t.Zone()
 	out, err := t.AppendText(append(w.out, '"'))
-	if err != nil || offset%60 != 0 { // RFC 3339 cannot express the seconds of an offset
+	if err != nil || offset%60 != 0 || plainjson.HasNamedZone(t) { // RFC 3339 has neither the seconds of an offset nor a zone
 		return false
 	}
 	out = append(out, '"')
@@ -145,7 +145,7 @@ func (w *Results) list(elem *codec, v reflect.Value) bool {
 
 type entry struct {
 	key   string
-	value reflect.Value
+	index int // of the value
 }
 
 // mapEntries writes a map in the order of the texts of its keys.
@@ -155,13 +155,16 @@ func (w *Results) mapEntries(c *codec, v reflect.Value) bool {
 	}
 	entries := slices.Grow(make([]entry, 0, fewEntries), v.Len())
 	key := reflect.New(v.Type().Key()).Elem()
-	var it reflect.MapIter // unlike the result of MapRange, it stays on the stack without inlining
+	values := reflect.MakeSlice(c.list, v.Len(), v.Len()) // one allocation for all
+	var it reflect.MapIter                                // unlike the result of MapRange, it stays on the stack without inlining
 	it.Reset(v)
-	for it.Next() {
+	for it.Next() && len(entries) < values.Len() {
 		key.SetIterKey(&it)
-		entries = append(entries, entry{keyText(key), it.Value()})
+		values.Index(len(entries)).SetIterValue(&it)
+		entries = append(entries, entry{keyText(key), len(entries)})
 	}
 	slices.SortFunc(entries, func(a, b entry) int { return strings.Compare(a.key, b.key) })
+
 	w.out = append(w.out, '{')
 	for _, e := range entries {
 		w.separate()
@@ -169,7 +172,7 @@ func (w *Results) mapEntries(c *codec, v reflect.Value) bool {
 			return false
 		}
 		w.out = append(w.out, ':')
-		if !w.value(c.elem, e.value) {
+		if !w.value(c.elem, values.Index(e.index)) {
 			return false
 		}
 	}

@@ -16,7 +16,7 @@ func AppendText[S ~string | ~[]byte](b []byte, s S) []byte {
 		c := s[i]
 		if c < utf8.RuneSelf {
 			if isPlain(c) {
-				i += plainPrefix(s[i:])
+				i += PlainPrefix(s[i:])
 				continue
 			}
 			b = append(b, s[start:i]...)
@@ -58,8 +58,9 @@ func AppendText[S ~string | ~[]byte](b []byte, s S) []byte {
 // isPlain reports whether a byte is an ASCII character that needs no escape.
 func isPlain(c byte) bool { return c >= ' ' && c < utf8.RuneSelf && c != '"' && c != '\\' }
 
-// plainPrefix returns the number of plain bytes at the beginning of s. It examines eight at a time.
-func plainPrefix[S ~string | ~[]byte](s S) (n int) {
+// PlainPrefix returns the number of ASCII characters at the beginning of s that need no escape in a
+// JSON string. It examines eight at a time.
+func PlainPrefix[S ~string | ~[]byte](s S) (n int) {
 	const ones, highBits = 0x0101010101010101, 0x8080808080808080
 	for ; n+8 <= len(s); n += 8 {
 		w := binary.LittleEndian.Uint64([]byte(s[n : n+8]))

@@ -1,9 +1,11 @@
 package plainjson
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 )
 
 // Arguments returns the input for a call: null without arguments, the value of a single argument,
@@ -32,4 +34,19 @@ func SplitArguments(input []byte, parameters int) ([]json.RawMessage, error) {
 		return nil, fmt.Errorf("the input has %d arguments, but the function has %d parameters", len(args), parameters)
 	}
 	return args, nil
+}
+
+// UnfitMark begins the text that takes the place of an input which does not fit its function. The
+// function cannot read that text, so the input fails.
+const UnfitMark = "unfit: "
+
+// UnfitCause returns the error for an input that a function cannot read: the cause behind its
+// UnfitMark, or else the error of the decoder.
+func UnfitCause(input []byte, decoding error) error {
+	var text string
+	_ = json.Unmarshal(bytes.Trim(input, "[]"), &text) // any other input leaves the text empty
+	if cause, isMarked := strings.CutPrefix(text, UnfitMark); isMarked {
+		return errors.New(cause)
+	}
+	return decoding
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	celljson "farm/internal/base/text/celljson"
 	"farm/internal/base/text/jsonfields"
@@ -22,9 +23,14 @@ func CheckWritten(v reflect.Value) error { return droppedFields.check(v, "JSON w
 // CheckArguments is CheckWritten for the arguments of a call.
 func CheckArguments(args []any) error { return CheckWritten(reflect.ValueOf(args)) }
 
-// CheckResult returns an error if a result contains a struct with data of which JSON shows nothing,
-// as when all its fields are unexported. j is the JSON of the result.
-func CheckResult(v reflect.Value, j []byte) error {
+// CheckResult is CheckWritten for the result of a function, whose JSON also has the text of an error.
+func CheckResult(v reflect.Value) error {
+	return droppedFromResults.check(v, "the JSON of the result would drop")
+}
+
+// CheckNotEmptied returns an error if a result contains a struct with data of which JSON shows
+// nothing, as when all its fields are unexported. j is the JSON of the result.
+func CheckNotEmptied(v reflect.Value, j []byte) error {
 	if !bytes.Contains(j, []byte("{}")) {
 		return nil
 	}
@@ -37,9 +43,16 @@ func CheckDecoded(v any) error { return unsettableFields.check(reflect.ValueOf(v
 
 func (s lossSearch) check(v reflect.Value, problem string) error {
 	if field := s.find(v); field != "" {
-		return fmt.Errorf("%s the field %s: export it, or give it the tag `json:\"-\"`", problem, field)
+		return lostField(problem, field)
 	}
 	return nil
+}
+
+// ExportAdvice ends the error about a field whose data JSON would lose.
+const ExportAdvice = "export it, or give it the tag `json:\"-\"`"
+
+func lostField(problem, field string) error {
+	return fmt.Errorf("%s the field %s: %s", problem, field, ExportAdvice)
 }
 
 // lossSearch finds a field that JSON leaves out.
@@ -54,6 +67,8 @@ type jsonField = jsonfields.Field[reflect.Type]
 var (
 	// droppedFields finds a field with data.
 	droppedFields = lossSearch{hasMethod: writesItself, isLoss: func(field reflect.Value, _ []jsonField) bool { return !field.IsZero() }}
+	// droppedFromResults finds the same in a result.
+	droppedFromResults = lossSearch{hasMethod: hasFormInResults, isLoss: droppedFields.isLoss}
 	// emptiedStructs finds such a field in a struct whose JSON has no field at all.
 	emptiedStructs = lossSearch{hasMethod: hasFormInResults, isLoss: func(field reflect.Value, all []jsonField) bool {
 		return !field.IsZero() && !slices.ContainsFunc(all, func(f jsonField) bool { return f.Fate == jsonfields.Shown })
@@ -101,6 +116,35 @@ func (s lossSearch) findInStruct(v reflect.Value) string {
 		}
 	}
 	return ""
+}
+
+// CheckResultType returns an error if the JSON of a result can lack a field with data. It looks only
+// at the structs for which isOwn reports true.
+func CheckResultType(t reflect.Type, isOwn func(reflect.Type) bool) error {
+	seen := map[reflect.Type]bool{}
+	for pending := []reflect.Type{t}; len(pending) > 0; pending = pending[1:] {
+		t := pending[0]
+		if seen[t] || !hasParts(t) || t.Kind() == reflect.Interface || hasFormInResults(reflect.Zero(t)) {
+			continue
+		}
+		seen[t] = true
+		if t.Kind() != reflect.Struct {
+			pending = append(pending, t.Elem())
+			continue
+		}
+		for _, f := range FieldsOf(t) {
+			owner := t
+			if len(f.Path) > 1 { // the field belongs to an embedded struct
+				owner = t.FieldByIndex(f.Path[:len(f.Path)-1]).Type
+			}
+			if f.Fate == jsonfields.Shown {
+				pending = append(pending, f.Type)
+			} else if isLostData(f) && isOwn(owner) {
+				return lostField("JSON drops", f.Name+" of "+t.String())
+			}
+		}
+	}
+	return nil
 }
 
 // knownFields has the results of FieldsOf by their types.
@@ -166,3 +210,10 @@ func hasFormInResults(v reflect.Value) bool {
 }
 
 func readsItself(v reflect.Value) bool { return ReadsItself(v.Type()) }
+
+// HasNamedZone reports whether a time is in a zone such as Europe/Berlin, of which JSON keeps only the
+// offset.
+func HasNamedZone(t time.Time) bool {
+	name := t.Location().String()
+	return name != "" && name != "UTC" && name != "Local"
+}

@@ -24,10 +24,10 @@ func Marshal(v any) ([]byte, error) {
 }
 
 // Valid is like json.Valid, but much faster for a number without an exponent.
-func Valid(j []byte) bool { return isDecimal(j) || json.Valid(j) }
+func Valid(j []byte) bool { return IsDecimal(j) || json.Valid(j) }
 
-// isDecimal reports whether j is a JSON number without an exponent.
-func isDecimal(j []byte) bool {
+// IsDecimal reports whether j is a JSON number without an exponent.
+func IsDecimal(j []byte) bool {
 	if len(j) > 0 && j[0] == '-' {
 		j = j[1:]
 	}

@@ -6,9 +6,9 @@ import (
 	"farm/internal/base/wire"
 )
 
-// trustedCount is the number of elements for which a reader allocates memory before it has read
-// them.
-const trustedCount = 1 << 12
+// trustedBlobs is the number of byte slices for which a reader allocates memory before it has read
+// them. A list can have all inputs of a batch or a fold.
+const trustedBlobs = 1 << 18
 
 // AppendItems appends byte slices with their names, such as the items of a namespace. Their order
 // is arbitrary, because the reader puts them into a map.
@@ -67,7 +67,7 @@ func AppendBlobs(b []byte, list [][]byte) []byte { return (*Gather)(nil).AppendB
 // ReadBlobs reads what AppendBlobs has written.
 func ReadBlobs(r *wire.Reader) [][]byte {
 	n := r.Count()
-	list := slices.Grow([][]byte(nil), min(n, trustedCount))
+	list := slices.Grow([][]byte(nil), min(n, trustedBlobs))
 	for range n {
 		list = append(list, r.Bytes())
 	}

@@ -24,13 +24,17 @@ const (
 	MaxLargeResults = 240 << 20
 	maxFailedBytes  = 240 << 10 // errors of a job's inputs
 	MaxWaiterOutput = 16 << 20  // standard output that a waiting client receives, and the same for standard error
-	maxShownBytes   = 64 << 10  // the shortened form of a value that is omitted
+	// maxLoggedResults applies to the results of a block. A node writes an outcome twice, to its log and
+	// to its state, but a chunk only once.
+	maxLoggedResults = 32 << 10
+	maxShownBytes    = 64 << 10 // the shortened form of a value that is omitted
 )
 
 // Limits describes how much of an outcome a worker's farm can store.
 type Limits struct {
 	OutputBytes int  // of standard output that is kept with a task, and the same of standard error
 	Chunks      bool // the worker can upload chunks
+	IsBlock     bool // the inputs came as a block, so the results can be one too
 }
 
 // KeptOutput returns the bytes of each stream that the worker must collect.
@@ -70,7 +74,9 @@ func (l Limits) Fit(report *api.Complete) (chunks []chunk.Chunk, err error) {
 	if out.ValueMissing == "" && len(out.ValueShown) > 0 {
 		fitShown(out, limit)
 	}
-	if len(out.Stdout) <= limit && len(out.Stderr) <= limit && storedSize(out) <= MaxBytes {
+	size := storedSize(out)
+	packs := l.IsBlock && l.Chunks && size > maxLoggedResults && size <= transfer.MaxPackedBytes
+	if len(out.Stdout) <= limit && len(out.Stderr) <= limit && size <= MaxBytes && !packs {
 		return nil, nil
 	}
 	fullOutput := &api.Outcome{Stdout: out.Stdout, Stderr: out.Stderr, StdoutCut: out.StdoutCut, StderrCut: out.StderrCut}
@@ -79,12 +85,16 @@ func (l Limits) Fit(report *api.Complete) (chunks []chunk.Chunk, err error) {
 	if !l.Chunks && storedSize(out) > MaxBytes {
 		out.Exact = nil // clients in Go can use the JSON instead
 	}
-	isTooLarge := storedSize(out) > MaxBytes
+	isTooLarge := packs || storedSize(out) > MaxBytes
 	hasResult := len(out.Value)+len(out.Results)+len(out.Encoded)+len(out.Exact) > 0
 	switch {
 	case isTooLarge && hasResult && l.Chunks:
 		result := &api.Outcome{Value: out.Value, Results: out.Results, Encoded: out.Encoded, Exact: out.Exact, ResultType: out.ResultType, Missing: out.Missing}
-		if report.LargeResult, chunks, err = transfer.CutOutcome(result); err != nil {
+		cut := transfer.CutOutcome
+		if packs {
+			cut = transfer.PackOutcome
+		}
+		if report.LargeResult, chunks, err = cut(result); err != nil {
 			return nil, err
 		}
 		out.Value, out.Results, out.Encoded, out.Exact, out.ResultType, out.Missing = nil, nil, nil, nil, "", nil

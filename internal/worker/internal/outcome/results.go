@@ -1,7 +1,6 @@
 package outcome
 
 import (
-	"encoding/json"
 	"fmt"
 	"slices"
 
@@ -10,6 +9,8 @@ import (
 	"farm/internal/agent/leaderstream"
 	"farm/internal/api"
 	"farm/internal/base/text"
+	"farm/internal/base/text/plainjson"
+	"farm/internal/work/mapjob"
 )
 
 // maxInputError is the maximum size of an error message for one input, in bytes.
@@ -25,14 +26,14 @@ type InputError struct {
 type Results struct {
 	JSON    [][]byte     // nil for an input that has failed
 	Failed  []InputError // errors of single inputs
-	Missing []InputError // reasons why results are null: JSON cannot represent them
+	Missing []InputError // reasons why JSON cannot represent results
 	Encoded [][]byte     // results for a fold in farm's own encoding, if JSON cannot represent all of them
 	Exact   [][]byte     // results, or the value of a cell, in farm's own encoding for clients in Go
 	Type    string       // type of the results for a fold
 }
 
 // Add adds the result of the next input. encoded can be nil. missing is the reason why there is no
-// JSON, or empty.
+// JSON or why it lacks data, or empty.
 func (r *Results) Add(resultJSON, encoded []byte, missing string) {
 	i := len(r.JSON)
 	if encoded != nil {
@@ -42,7 +43,7 @@ func (r *Results) Add(resultJSON, encoded []byte, missing string) {
 	}
 	if missing != "" {
 		r.Missing = append(r.Missing, InputError{Index: i, Message: text.Clip(missing, maxInputError)})
-		resultJSON = json.RawMessage("null")
+		resultJSON = plainjson.OrNull(resultJSON)
 	}
 	r.JSON = append(r.JSON, resultJSON)
 }
@@ -63,13 +64,16 @@ func (r *Results) AddError(message string) {
 }
 
 // FailMissing lets the inputs fail whose results have no JSON, unless a fold takes the results in
-// farm's own encoding.
+// farm's own encoding. A result whose JSON only lacks fields stays if it has its exact form, which a
+// stage or a client in Go can take.
 func (r *Results) FailMissing() {
 	if len(r.Missing) == 0 {
 		return
 	}
 	for _, missing := range r.Missing {
-		if missing.Index >= len(r.Encoded) || r.Encoded[missing.Index] == nil {
+		isEncoded := missing.Index < len(r.Encoded) && r.Encoded[missing.Index] != nil
+		isPartial := !mapjob.LacksJSON(r.JSON[missing.Index]) && missing.Index < len(r.Exact) && r.Exact[missing.Index] != nil
+		if !isEncoded && !isPartial {
 			r.JSON[missing.Index] = nil
 			r.Failed = append(r.Failed, missing)
 		}
@@ -124,7 +128,11 @@ func (r *Results) addTo(o *api.Outcome) {
 			e.Kind = Limit
 			continue
 		}
-		o.Missing = append(o.Missing, &api.InputError{Index: uint32(inputErr.Index), Error: &api.TaskError{Kind: Limit, Message: inputErr.Message}})
+		kind := Limit
+		if inputErr.Index < len(r.JSON) && !mapjob.LacksJSON(r.JSON[inputErr.Index]) { // the JSON only lacks fields
+			kind = Call
+		}
+		o.Missing = append(o.Missing, &api.InputError{Index: uint32(inputErr.Index), Error: &api.TaskError{Kind: kind, Message: inputErr.Message}})
 	}
 }
 
@@ -161,7 +169,7 @@ func (l Limits) FillPartial(o *api.Outcome, r *Results) {
 // stopped attempt has none.
 func DoneInputs(assign *api.Assign, o *api.Outcome, failure *Failure) uint64 {
 	switch {
-	case assign.Fold && failure == nil && (len(assign.Results) > 0 || assign.LargeResult != nil):
+	case assign.Fold && failure == nil && (len(assign.Results) > 0 || assign.LargeResult != nil || len(o.Value)+len(o.ValueMissing) > 0):
 		return 1 // the function of the fold was called, so the task has the fold's value
 	case assign.Job == "" || assign.Fold:
 		return 0

@@ -333,7 +333,7 @@ func (c *exchange) takeResponse(body []byte) (mustEnd bool, err error) {
 			return true, err
 		}
 	}
-	mayEncode := c.request.ForFold || c.method != nil
+	mayEncode := c.request.Job != "" || c.method != nil
 	c.meter.AddAllocated(min(max(resp.Allocated, 0), resources.MaxMemory))
 	for _, result := range resp.Results {
 		if result.Error != "" {
@@ -368,7 +368,7 @@ func isValidResult(r protocol.Result, mayEncode bool) bool {
 	if tooLarge || (r.Encoded != nil && !mayEncode) {
 		return false
 	}
-	return r.Missing != "" || (plainjson.Valid(r.JSON) && utf8.Valid(r.JSON))
+	return (r.Missing != "" && len(r.JSON) == 0) || (plainjson.Valid(r.JSON) && utf8.Valid(r.JSON))
 }
 
 // interpretEnd turns the error of roundTrip into a failure of the task or an error of the worker.

@@ -104,7 +104,7 @@ func (x *execution) startChild(p *process) (err error) {
 		Main: x.runsMain(), StackBytes: x.stackBytes(), Memory: x.memory,
 		// These flags tell the program which parts of the protocol this worker knows.
 		ReadsOptions: true, Lasting: true, EndsContexts: true, ReadsTemp: true,
-		ExactReplies: true, ReadsWhole: true, Borrows: true, ReadsSignals: true,
+		ExactReplies: true, ReadsWhole: true, Borrows: true, ReadsSignals: true, ReadsZones: true,
 	}
 	p.isOneOfMany = x.method != nil && x.cfg.Plain == nil
 	files := []*os.File{pipes.Requests, pipes.Responses}

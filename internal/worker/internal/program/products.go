@@ -45,7 +45,7 @@ func (x *execution) readProducts() error {
 	if err != nil {
 		return mapjob.InputErrorf(mapjob.Unusable, "the job does not describe the parameters of %.100s (%v): submit the stage with the source of its program", x.request.Call, err)
 	}
-	list, err := x.Agent.ReadArguments(x.ctx, a.Attempt, agent.Wanted{Results: !parameters.TakesNothing(), Files: true})
+	list, err := x.Agent.ReadArguments(x.ctx, a.Attempt, agent.Wanted{Results: !parameters.TakesNothing(), Exact: true, Files: true})
 	if err != nil {
 		return err
 	}

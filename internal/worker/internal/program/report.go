@@ -10,8 +10,8 @@ import (
 
 	"farm/internal/agent/attempts"
 	"farm/internal/api"
-	"farm/internal/base/memory/headroom"
 	"farm/internal/chunk"
+	"farm/internal/chunk/transfer"
 	"farm/internal/program/protocol"
 	"farm/internal/worker/internal/outcome"
 )
@@ -111,6 +111,5 @@ func (x *execution) download(m *api.Manifest, into proto.Message) error {
 	if _, err := content.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
 		return cmp.Or(err, chunk.ErrMismatch)
 	}
-	shortage := headroom.Use(int64(len(b)), func() { err = proto.Unmarshal(b, into) })
-	return cmp.Or(shortage, err)
+	return transfer.Unmarshal(b, into)
 }

@@ -25,7 +25,7 @@ func (c *exchange) planYield() {
 
 // yields reports whether the attempt leaves its remaining inputs to other tasks.
 func (x *execution) yields() bool {
-	return !x.yieldAt.IsZero() && !time.Now().Before(x.yieldAt)
+	return !x.yieldAt.IsZero() && (!time.Now().Before(x.yieldAt) || x.results.Size() >= protocol.YieldBytes)
 }
 
 // mayEndEarly reports whether a response may lack the results of the last inputs.

@@ -19,7 +19,7 @@ import (
 )
 
 func Where(n int) string {
-	if n == 40 {
+	if n == 540 {
 		time.Sleep(600 * time.Millisecond)
 	}
 	return farm.TaskID()
@@ -35,7 +35,7 @@ func TestOnlyAutomaticBatchesYield(t *testing.T) {
 		}
 		return shared.farm.Client().Build(t.Context(), dir, tasks.BuildOptions{})
 	})
-	inputs := make([]int, 50)
+	inputs := make([]int, 600)
 	for i := range inputs {
 		inputs[i] = i
 	}
@@ -46,8 +46,7 @@ func TestOnlyAutomaticBatchesYield(t *testing.T) {
 		"chosen":  {Program: u.program, Chunk: 6},
 	} {
 		m.ID, m.Call = tasks.NewID(), "Where"
-		// The batches of a detached map grow with their number, so that one begins with input 36
-		// and has eight inputs.
+		// After so many inputs a map has batches, even if its first input was slow.
 		_, err := u.Map(m, tasks.Values(inputs)).Submit(t.Context())
 		u.must(err)
 		var ranIn []string
@@ -58,12 +57,12 @@ func TestOnlyAutomaticBatchesYield(t *testing.T) {
 		if len(ranIn) != len(inputs) {
 			t.Fatalf("%s: %d results", name, len(ranIn))
 		}
-		want := m.ID + ".41"
+		want := m.ID + ".541"
 		if m.Chunk > 0 {
-			want = ranIn[40]
+			want = m.ID + ".540"
 		}
-		if ranIn[40] != m.ID+".36" || ranIn[41] != want {
-			t.Errorf("%s: the inputs have run in %v", name, ranIn)
+		if hasBatches := ranIn[539] == ranIn[540] || ranIn[539] == ranIn[538]; !hasBatches || ranIn[541] != want {
+			t.Errorf("%s: the inputs from 535 on have run in %v", name, ranIn[535:545])
 		}
 	}
 }

@@ -17,6 +17,8 @@ import (
 // Attempt is an attempt between Base.Begin and its End. The goroutine that runs it owns the
 // exported fields.
 type Attempt struct {
+	FoldedTo uint64 // as in api.Complete
+
 	*attempts.Attempt
 	Grant agent.Grant
 

@@ -26,7 +26,7 @@ const faultDelay = time.Second
 // adds its results, and then calls Seal.
 func (a *Attempt) NewReport() *api.Complete {
 	complete := &api.Complete{Task: a.Task, Attempt: a.Number, Epoch: a.Assign.Epoch, Base: a.Base, Took: int64(time.Since(a.Started)),
-		Usage: a.Usage, Outcome: subprocess.OutcomeOf(a.Stdout, a.Stderr)}
+		FoldedTo: a.FoldedTo, Usage: a.Usage, Outcome: subprocess.OutcomeOf(a.Stdout, a.Stderr)}
 	complete.Outcome.Discarded, complete.Outcome.DiscardedFiles = text.Valid(a.Lost.Example), a.Lost.Count
 	complete.Outcome.Notice = text.Clip(text.Valid(a.Notice), outcome.MaxCause)
 	complete.Outcome.Slow = a.slow
@@ -46,7 +46,9 @@ func (a *Attempt) Seal(complete *api.Complete, failure *outcome.Failure) attempt
 	if started := len(complete.Outcome.Results); started > 0 && mapjob.YieldAfter(a.Assign, a.Work) > 0 {
 		complete.Unstarted = uint32(max(len(a.Work.Inputs)-started, 0))
 	}
-	report := attempts.Report{Complete: complete, Chunks: a.base.Stored.Seal(complete, a.Assign, failure)}
+	stored := a.base.Stored
+	stored.IsBlock = a.Work.GetBlockInputs() > 0
+	report := attempts.Report{Complete: complete, Chunks: stored.Seal(complete, a.Assign, failure)}
 	if budget, reserved := a.base.Budget, a.Reserved; reserved > 0 {
 		report.Release = func() { budget.Release(reserved) }
 	}

@@ -8,7 +8,6 @@ import (
 	"farm/internal/api"
 	"farm/internal/work/kinds"
 	"farm/internal/work/taskopts"
-	"farm/internal/work/warning"
 	"farm/tasks/internal/conn"
 )
 
@@ -35,8 +34,6 @@ func (p *Plan) checkCode(ctx context.Context) ([]*api.Finding, error) {
 			return nil, &RefusalError{finding}
 		case !finding.Refuses:
 			warnings = append(warnings, finding)
-		case finding.Code == warning.FoldTypes && p.continuesJob(ctx):
-			continue // a job of release 0.11 can have such a fold
 		case finding.UnlessDeclared && !p.foldNamespaceStaysEmpty(ctx):
 			continue // the fold's namespace may supply the missing declaration
 		default:

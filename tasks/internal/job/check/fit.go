@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
-	"iter"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
@@ -41,6 +39,7 @@ func (p *Plan) findSignature(ctx context.Context) error {
 		}
 		p.signature.Inputs, _ = records.DecodeType(answer.GetInputType()) // without a type, ReadInputs warns
 		p.signature.Results, _ = records.DecodeType(answer.GetResultType())
+		p.signature.Columns = answer.GetColumns()
 	}
 	return nil
 }
@@ -76,31 +75,30 @@ func (p *Plan) yieldUnchecked(yield func(json.RawMessage, error) bool) {
 	}
 }
 
-// yieldChecked yields the inputs. It keeps their fitted forms, and adds the notes about them to the
-// findings.
+// yieldChecked yields the inputs, and keeps their fitted forms. It warns of the first input that
+// does not fit.
 func (p *Plan) yieldChecked(yield func(json.RawMessage, error) bool) {
-	next, stop := pullValid(p.Inputs)
-	defer stop()
-	inputs := records.NewInputs(next, p.signature.Inputs, p.Spec.Strict)
-	reportedNotes := 0
-	for position := uint64(0); ; position++ {
-		fitted, original, err := inputs.Next()
-		for _, note := range inputs.Notes()[reportedNotes:] {
-			code := warning.InputJSON
-			if note == inputs.Failure() {
-				code = warning.UnfitInput
-			}
-			p.warn(code, "%s", note)
-			reportedNotes++
+	values := records.NewValues(records.ValueOptions{Strict: p.Spec.Strict, MayLackKeys: true})
+	position, hasWarned := 0, false
+	for input, err := range p.Inputs {
+		if err == nil {
+			err = describe.CheckJSON(position, input)
 		}
-		if err == nil && !bytes.Equal(fitted, original) {
-			p.fitted.put(position, fitted)
-			p.anyFitted.Store(true)
-		}
-		if errors.Is(err, errEndOfInputs) {
+		if err != nil {
+			yield(nil, err)
 			return
 		}
-		if !yield(original, err) || err != nil {
+		fitted, misfit := values.FitInput(input, p.signature.Inputs)
+		if misfit != nil && !hasWarned {
+			p.warn(warning.UnfitInput, "input %d %v", position, misfit)
+			hasWarned = true
+		}
+		if !bytes.Equal(fitted, input) {
+			p.fitted.put(uint64(position), fitted)
+			p.anyFitted.Store(true)
+		}
+		position++
+		if !yield(input, nil) {
 			return
 		}
 	}
@@ -152,25 +150,20 @@ func (p *Plan) MatchTask(task *api.Task, first uint64, inputs []json.RawMessage)
 // FitCall fits the inputs of a single task to the function of its program, which can be nil.
 // For a cell, the worker fits the inputs.
 func FitCall(ctx context.Context, program *payload.Program, work *api.Work) {
-	var inputs []json.RawMessage
-	for _, input := range work.Inputs {
-		inputs = append(inputs, input)
-	}
-	if program == nil || work.IsMessage || !slices.ContainsFunc(inputs, records.MayNeedFit) {
+	if program == nil || work.IsMessage || !slices.ContainsFunc(work.Inputs, records.MayNeedFit) {
 		return
 	}
 	inputType := program.Signature(ctx, work.Call).Inputs
 	if inputType == nil {
 		return
 	}
-	fitted, _ := records.FitAll(inputs, inputType)
-	setFitted(work, fitted)
+	setFitted(work, records.FitAll(work.Inputs, inputType))
 }
 
 // setFitted gives a task its fitted inputs, and keeps the original inputs beside them. If both
 // together exceed MaxTaskBytes, it drops the original inputs and reports false.
-func setFitted(work *api.Work, fitted []json.RawMessage) (keepsOriginals bool) {
-	isUnchanged := slices.EqualFunc(work.Inputs, fitted, func(a []byte, b json.RawMessage) bool { return bytes.Equal(a, b) })
+func setFitted[J ~[]byte](work *api.Work, fitted []J) (keepsOriginals bool) {
+	isUnchanged := slices.EqualFunc(work.Inputs, fitted, func(a []byte, b J) bool { return bytes.Equal(a, b) })
 	if isUnchanged {
 		return true
 	}
@@ -183,26 +176,4 @@ func setFitted(work *api.Work, fitted []json.RawMessage) (keepsOriginals bool) {
 		work.Originals = nil
 	}
 	return work.Originals != nil
-}
-
-// errEndOfInputs follows the last input. It is not io.EOF, because the user's iterator can fail
-// with that.
-var errEndOfInputs = errors.New("the inputs have ended")
-
-// pullValid is like iter.Pull2, but next returns an error for an input that is not JSON.
-func pullValid(inputs iter.Seq2[json.RawMessage, error]) (next func() (json.RawMessage, error), stop func()) {
-	pull, stop := iter.Pull2(inputs)
-	count := 0
-	return func() (json.RawMessage, error) {
-		input, err, ok := pull()
-		position := count
-		count++
-		switch {
-		case !ok:
-			return nil, errEndOfInputs
-		case err != nil:
-			return nil, err
-		}
-		return input, describe.CheckJSON(position, input)
-	}, stop
 }

@@ -193,6 +193,7 @@ func (p *Plan) JobSpec(attached payload.Attachments) *api.JobSpec {
 	}
 	if p.HasFold() {
 		spec.FoldArgs = p.Args
+		spec.FoldNeedsKeys = !p.signature.Results.OmitsZeros() // the types fit, so such a missing key is a zero
 	}
 	return spec
 }

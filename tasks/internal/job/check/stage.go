@@ -220,7 +220,7 @@ func (p *Plan) checkTypes() error {
 // the job has that type.
 const maxStoredType = 32 << 10
 
-// storedSignature returns what later stages need to know about the function, or nil.
+// storedSignature returns what later stages and readers need to know about the function, or nil.
 func (p *Plan) storedSignature() *api.JobSignature {
 	inputs, results := p.signature.Inputs, p.signature.Results
 	if inputs == nil || results == nil {
@@ -229,6 +229,9 @@ func (p *Plan) storedSignature() *api.JobSignature {
 	stored := &api.JobSignature{}
 	if encoded := results.Encode(); len(encoded) <= maxStoredType {
 		stored.Results = encoded
+	}
+	if len(p.signature.Columns) <= maxStoredType {
+		stored.Columns = p.signature.Columns
 	}
 	// The function has several parameters, and they get the inputs.
 	if inputs.Tuple && !p.Spec.GetsProducts() {

@@ -5,10 +5,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"iter"
-	"slices"
 
 	"farm/internal/tables/records"
 	"farm/internal/work/kinds"
+	"farm/internal/work/mapjob"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/describe"
 	"farm/tasks/internal/job/record"
@@ -29,7 +29,8 @@ func singleNullInput(yield func(json.RawMessage, error) bool) { yield(json.RawMe
 
 // inputsOf yields the inputs of an earlier job. An input that is a list of arguments gets the names
 // of that job's parameters, because the stage has another function. If taskBounds is not nil, it
-// receives the positions at which the unfinished tasks of that job begin and end.
+// receives the positions at which the unfinished and the large tasks of that job begin and end. A
+// batch that begins inside a large task would make the scheduler search for that task.
 func (p *Plan) inputsOf(ctx context.Context, job record.Job, taskBounds map[uint64]bool) iter.Seq2[json.RawMessage, error] {
 	return func(yield func(json.RawMessage, error) bool) {
 		for task, err := range p.farm.InputTasks(ctx, job) {
@@ -37,7 +38,7 @@ func (p *Plan) inputsOf(ctx context.Context, job record.Job, taskBounds map[uint
 				yield(nil, err)
 				return
 			}
-			if taskBounds != nil && !record.HasEnded(task) {
+			if taskBounds != nil && (!record.HasEnded(task) || len(task.Inputs) > mapjob.LargeBatch) {
 				taskBounds[task.First], taskBounds[task.First+uint64(len(task.Inputs))] = true, true
 			}
 			for _, input := range task.Inputs {
@@ -70,7 +71,7 @@ func (p *Plan) checkEarlierInputs(ctx context.Context) error {
 		defer stop()
 		nextOfOthers[i] = next
 	}
-	var kept []json.RawMessage
+	kept := make([]json.RawMessage, 0, min(jobs[0].Inputs, maxKeptInputs/bytesPerInput))
 	var position uint64
 	var size int // memory that the inputs so far would take
 	for input, err := range p.inputsOf(ctx, jobs[0], p.earlier.taskBounds) {
@@ -94,7 +95,7 @@ func (p *Plan) checkEarlierInputs(ctx context.Context) error {
 		position++
 		size += len(input) + bytesPerInput
 		if size <= maxKeptInputs {
-			kept = append(kept, slices.Clone(input))
+			kept = append(kept, input)
 		}
 	}
 	if size <= maxKeptInputs {
@@ -108,6 +109,14 @@ const joinAdvice = "a join needs the same inputs in the same order, so start bot
 // WaitsApart reports whether the input at a position waits for another earlier task than the input
 // before it. In one batch, the quicker input would wait for the slower one.
 func (p *Plan) WaitsApart(position uint64) bool { return p.earlier.taskBounds[position] }
+
+// InputCount returns the number of a stage's inputs if they come from an earlier job, and otherwise 0.
+func (p *Plan) InputCount() uint64 {
+	if len(p.earlier.from) == 0 {
+		return 0
+	}
+	return p.earlier.from[0].Inputs
+}
 
 // Inputs returns the inputs of a map. Those of a stage can come from the farm.
 func Inputs(ctx context.Context, farm record.Farm, described *describe.Map) (iter.Seq2[json.RawMessage, error], error) {

@@ -9,33 +9,32 @@ import (
 	"time"
 
 	"farm/internal/base/text/plainjson"
+	"farm/internal/work/mapjob"
+	"farm/internal/work/taskopts"
 	"farm/tasks/internal/conn"
 )
 
-// maxWaitingInputs is the number of inputs that can wait in a feed. A feed is also full at
-// MaxChunkBytes.
-const maxWaitingInputs = 1024
+// A feed is full when so many inputs or bytes wait in it.
+const maxWaitingInputs, maxWaitingBytes = 16_384, 1 << 20
 
-// mapInput is one element of the inputs: its JSON, or the error that ends them.
-type mapInput struct {
-	json json.RawMessage
-	err  error
-}
+// inputsPerAdd is the number of inputs that a feed takes together if its source never blocks.
+const inputsPerAdd = 256
 
 // Feed passes inputs from the goroutine that reads them to one consumer. Each input is available at
 // once, but the consumer takes all that wait together.
 type Feed struct {
 	mu           sync.Mutex
-	waiting      []mapInput
-	waitingBytes int // of waiting
+	waiting      []json.RawMessage
+	waitingBytes int    // of waiting
+	count        uint64 // of all inputs so far
 
 	filled  chan struct{} // has a value if inputs wait; closed after the last one
 	emptied chan struct{} // gets a value when the consumer takes the inputs of a full feed
+	err     error         // follows the last input; it is set before filled is closed
 
 	// Only the consumer uses these fields.
-	taken []mapInput
+	taken []json.RawMessage
 	used  int // number of taken inputs that Next has returned
-	ended bool
 }
 
 // NewFeed reads inputs on its own goroutine, because reading can block. stop waits for the end of
@@ -54,22 +53,37 @@ func NewFeed(ctx context.Context, inputs iter.Seq2[json.RawMessage, error]) (_ *
 // read adds the inputs to the feed, up to the first error. It pauses while the feed is full.
 func (f *Feed) read(ctx context.Context, inputs iter.Seq2[json.RawMessage, error]) {
 	defer close(f.filled)
-	position := 0
+	together := 1
+	if mapjob.ShortcutsIn(ctx).Inputs > 0 { // the command has counted its inputs, so all of them exist
+		together = inputsPerAdd
+	}
+	var held []json.RawMessage
+	position, heldBytes, isChecked := 0, 0, taskopts.IsChecked(ctx)
 	for input, err := range inputs {
-		if err == nil {
+		if err == nil && !isChecked {
 			err = CheckJSON(position, input)
 		}
+		if err != nil {
+			f.err = err
+			break
+		}
 		position++
-		if full := f.add(mapInput{json: input, err: err}); full {
+		held, heldBytes = append(held, input), heldBytes+len(input)
+		if len(held) < together && heldBytes < maxWaitingBytes {
+			continue
+		}
+		if full := f.add(held, heldBytes); full {
 			select {
 			case <-f.emptied:
 			case <-ctx.Done():
 			}
 		}
-		if err != nil || ctx.Err() != nil {
+		if ctx.Err() != nil {
 			return
 		}
+		held, heldBytes = held[:0], 0
 	}
+	f.add(held, heldBytes)
 }
 
 // CheckJSON returns ErrInvalid unless an input is valid JSON.
@@ -80,50 +94,58 @@ func CheckJSON(position int, input json.RawMessage) error {
 	return nil
 }
 
-func (f *Feed) add(in mapInput) (full bool) {
+func (f *Feed) add(inputs []json.RawMessage, bytes int) (full bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.waiting = append(f.waiting, in)
-	f.waitingBytes += len(in.json)
-	if len(f.waiting) == 1 {
+	if len(f.waiting) == 0 && len(inputs) > 0 {
 		f.filled <- struct{}{}
 	}
+	f.waiting = append(f.waiting, inputs...)
+	f.waitingBytes += bytes
+	f.count += uint64(len(inputs))
 	return f.full()
 }
 
+// Count returns the number of inputs that the feed has read so far.
+func (f *Feed) Count() uint64 {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.count
+}
+
 func (f *Feed) full() bool {
-	return len(f.waiting) >= maxWaitingInputs || f.waitingBytes >= MaxChunkBytes
+	return len(f.waiting) >= maxWaitingInputs || f.waitingBytes >= maxWaitingBytes
 }
 
 // Next returns the next input. It returns nil if the inputs have ended, or if the channel timeout,
 // which can be nil, fires first.
 func (f *Feed) Next(ctx context.Context, timeout <-chan time.Time) (json.RawMessage, error) {
 	if f.used == len(f.taken) {
-		if len(f.filled) > 0 {
-			timeout = nil // waiting inputs win over a timer that has fired too
+		if more, err := f.takeAll(ctx, timeout); !more {
+			return nil, err
 		}
-		select {
-		case _, more := <-f.filled:
-			f.ended = !more
-		case <-timeout:
-			return nil, nil
-		case <-ctx.Done():
-		}
-		if ctx.Err() != nil { // the reader may have stopped early
-			return nil, conn.ContextError(ctx)
-		}
-		if f.ended {
-			return nil, nil
-		}
-		f.takeAll()
 	}
-	in := f.taken[f.used]
 	f.used++
-	return in.json, in.err
+	return f.taken[f.used-1], nil
 }
 
-// takeAll moves the waiting inputs to the consumer. The two lists swap their memory.
-func (f *Feed) takeAll() {
+// takeAll waits for inputs, and moves them to the consumer. The two lists swap their memory.
+func (f *Feed) takeAll(ctx context.Context, timeout <-chan time.Time) (more bool, err error) {
+	if len(f.filled) > 0 {
+		timeout = nil // waiting inputs win over a timer that has fired too
+	}
+	select {
+	case _, more = <-f.filled:
+	case <-timeout:
+		return false, nil
+	case <-ctx.Done():
+	}
+	if ctx.Err() != nil { // the reader may have stopped early
+		return false, conn.ContextError(ctx)
+	}
+	if !more {
+		return false, f.err
+	}
 	clear(f.taken)
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -132,4 +154,5 @@ func (f *Feed) takeAll() {
 	}
 	f.taken, f.waiting = f.waiting, f.taken[:0]
 	f.used, f.waitingBytes = 0, 0
+	return true, nil
 }

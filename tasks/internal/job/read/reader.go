@@ -9,6 +9,7 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/work/kinds"
+	"farm/internal/work/mapjob"
 	"farm/internal/work/warning"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/record"
@@ -105,6 +106,9 @@ func (r *Reader) nextInput(ctx context.Context) (more bool, err error) {
 	if limit != nil && limit.Reached != nil {
 		return false, limit.Reached
 	}
+	if r.input.Index == 1 {
+		r.takeRest(ctx)
+	}
 	if r.input.Index == r.input.Of { // the present task has no further input
 		if more, err := r.nextTask(ctx); !more {
 			return false, err
@@ -119,6 +123,9 @@ func (r *Reader) nextInput(ctx context.Context) (more bool, err error) {
 	if err := result.Follow(ctx, r.input, r.farm.WaitTask); err != nil {
 		return false, err
 	}
+	if result.Error != nil && result.State == record.Succeeded && mapjob.ShortcutsIn(ctx).Discards {
+		result.Error = nil // nobody needs the JSON that the result lacks
+	}
 	if task.WithStderr && result.Task == task.Id { // no retry has replaced the outcome
 		result.Stderr, result.StderrCut = string(task.Stderr), task.StderrCut
 	}
@@ -130,6 +137,21 @@ func (r *Reader) nextInput(ctx context.Context) (more bool, err error) {
 		}
 	}
 	return true, nil
+}
+
+// takeRest takes the shortcut, if there is one, for the inputs of the present task after its first.
+func (r *Reader) takeRest(ctx context.Context) {
+	switch shortcuts := mapjob.ShortcutsIn(ctx); {
+	case r.task.State != record.Succeeded || r.input.Of == 1:
+		return
+	case shortcuts.Discards:
+	case shortcuts.Write != nil && len(r.task.Missing) == 0:
+		shortcuts.Write(r.task.Results[1:])
+	default:
+		return
+	}
+	r.position += uint64(r.input.Of - 1)
+	r.input.Index = r.input.Of
 }
 
 // nextTask waits for the next task, if there is one.
@@ -148,6 +170,8 @@ func (r *Reader) nextTask(ctx context.Context) (more bool, err error) {
 		err = r.readFailedInputs(ctx)
 	case hasOneValue(task.Task):
 		r.input.Of = 1
+	case len(task.Results) == 0 && record.IsWholeBatch(task.Task) && mapjob.ShortcutsIn(ctx).Discards:
+		r.input.Of = int(task.InputCount)
 	case len(task.Results) == 0:
 		err = fmt.Errorf("%w: task %s has no results", conn.ErrNotFound, task.Id)
 	}

@@ -10,6 +10,7 @@ import (
 	"farm/internal/api"
 	"farm/internal/base/text/plainjson"
 	"farm/internal/work/kinds"
+	"farm/internal/work/mapjob"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/record"
 )
@@ -96,7 +97,7 @@ func (r *Result) setOutcome(t *api.Task, index int) {
 		r.Exact = t.Exact[index]
 	}
 	// t.Missing has the errors of results that have no JSON form. Such an input has succeeded.
-	switch notJSON := errorOfInput(t.Missing, index); {
+	switch notJSON := mapjob.ErrorAt(t.Missing, index); {
 	case index < len(t.Results) && notJSON != nil:
 		r.State, r.Error = record.Succeeded, notJSON
 	case index < len(t.Results) && len(t.Results[index]) > 0:
@@ -104,7 +105,7 @@ func (r *Result) setOutcome(t *api.Task, index int) {
 	case hasOneValue(t):
 		r.Value = plainjson.OrNull(t.Value)
 	default:
-		r.Error = cmp.Or(errorOfInput(t.Failed, index), t.Error)
+		r.Error = cmp.Or(mapjob.ErrorAt(t.Failed, index), t.Error)
 		if r.Error == nil && record.HasFailed(t.State) {
 			r.Error = &api.TaskError{Kind: "cancelled"}
 		}
@@ -115,14 +116,4 @@ func (r *Result) setOutcome(t *api.Task, index int) {
 // has its result in Value, and not in Results.
 func hasOneValue(t *api.Task) bool {
 	return t.State == record.Succeeded && !kinds.Of(t.Kind, kinds.HandlerIn(t.Needs)).Has(kinds.Batch)
-}
-
-// errorOfInput returns the error that a list has for the input at an index, or nil.
-func errorOfInput(list []*api.InputError, index int) *api.TaskError {
-	for _, failure := range list {
-		if int(failure.GetIndex()) == index {
-			return failure.GetError()
-		}
-	}
-	return nil
 }

@@ -113,6 +113,7 @@ type Retry struct {
 	Memory       int64
 	Timeout      time.Duration
 	LeastTimeout time.Duration // inputs with a lower timeout get this one
+	FoldAnyOrder bool          // as in api.RetryJob
 	Round        uint64        // number of the retry; 0 for the next one
 }
 
@@ -136,7 +137,7 @@ func (f Farm) RetryJob(ctx context.Context, job Job, resume bool, retry Retry) (
 		return Job{}, fmt.Errorf("retry job %s: %w", job.Id, err)
 	}
 	q := &api.RetryJob{
-		Id: job.Id, Round: cmp.Or(retry.Round, job.Retries+1), Resume: resume,
+		Id: job.Id, Round: cmp.Or(retry.Round, job.Retries+1), Resume: resume, FoldAnyOrder: retry.FoldAnyOrder,
 		Cpus: uint32(retry.CPUs), Memory: retry.Memory, Timeout: int64(retry.Timeout), LeastTimeout: int64(retry.LeastTimeout),
 	}
 	return f.CallJob(ctx, "retry", job.Id, &api.Call{Op: &api.Call_RetryJob{RetryJob: q}})

@@ -13,6 +13,8 @@ import (
 	"farm/internal/base/memory"
 	"farm/internal/base/memory/headroom"
 	"farm/internal/chunk"
+	"farm/internal/chunk/transfer"
+	"farm/internal/work/mapjob"
 	"farm/tasks/internal/conn"
 )
 
@@ -32,6 +34,9 @@ func HasEnded(t *api.Task) bool { return t.GetState() == Succeeded || HasFailed(
 
 // HasFailed reports whether a state is final and no success.
 func HasFailed(state string) bool { return state == Failed || state == Cancelled }
+
+// IsWholeBatch reports whether a task has succeeded for a known number of inputs, and for several.
+func IsWholeBatch(t *api.Task) bool { return t.GetState() == Succeeded && t.GetInputCount() > 1 }
 
 // TaskID returns the ID of the map's task that begins with the input at a position.
 func TaskID(job string, first uint64) string { return fmt.Sprintf("%s.%d", job, first) }
@@ -129,7 +134,7 @@ func (f Farm) ReadWholeOutput(ctx context.Context, t *api.Task) error {
 
 // ReadResult adds a large result to a finished task. The farm has it as long as it keeps the task.
 func (f Farm) ReadResult(ctx context.Context, t *api.Task) error {
-	if t.GetLargeResult() == nil {
+	if t.GetLargeResult() == nil || (IsWholeBatch(t) && mapjob.ShortcutsIn(ctx).Discards) {
 		return nil
 	}
 	b, err := f.Conn.Download(ctx, t.LargeResult)
@@ -138,11 +143,10 @@ func (f Farm) ReadResult(ctx context.Context, t *api.Task) error {
 	}
 	var outcome api.Outcome
 	if err == nil {
-		// In a node, headroom runs the decoding only if there is memory for it.
-		refusal := headroom.Use(int64(len(b)), func() { err = bulk.Unmarshal(b, &outcome) })
-		if refusal != nil {
-			err = fmt.Errorf("%w: %w", conn.ErrLimit, refusal)
-		}
+		err = transfer.Unmarshal(b, &outcome)
+	}
+	if headroom.IsRefusal(err) { // only in a node
+		err = fmt.Errorf("%w: %w", conn.ErrLimit, err)
 	}
 	if err != nil {
 		return fmt.Errorf("result of task %s: %w", t.Id, err)

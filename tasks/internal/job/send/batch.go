@@ -1,6 +1,7 @@
 package send
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"slices"
@@ -8,6 +9,7 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/work/kinds"
+	"farm/internal/work/mapjob"
 	"farm/internal/work/taskopts"
 	"farm/tasks/internal/job/check"
 	"farm/tasks/internal/job/describe"
@@ -18,16 +20,26 @@ import (
 // maxBatchWait is how long an incomplete batch waits for more inputs.
 const maxBatchWait = 20 * time.Millisecond
 
+// maxAutomaticBytes is the greatest size of a batch whose size the map chooses. A task can hold it
+// twice, as the converted inputs and their originals. Each input counts with bytesPerInput more for
+// its encoding.
+const maxAutomaticBytes, bytesPerInput = 448 << 10, 3
+
 // batcher cuts the inputs into batches, and passes each to an outlet. Only the goroutine that
 // submits uses it.
 type batcher struct {
 	*Job
-	pace     *pacer
-	progress *Progress
-	folders  outFolders  // has no dir unless the map writes the created files
-	timer    *time.Timer // fires maxBatchWait after the batch's first input; can be nil
-	maxBytes int         // greatest size of a batch that has several inputs
-	repeats  repeats     // numbers equal inputs, for --reuse
+	pace         *pacer
+	progress     *Progress
+	folders      outFolders  // has no dir unless the map writes the created files
+	timer        *time.Timer // fires maxBatchWait after the batch's first input; can be nil
+	size         int         // intended number of inputs in the current batch
+	total        uint64      // number of all inputs; 0 if it is not known
+	maxBytes     int         // greatest size of a batch that has several inputs
+	hasShortcuts bool        // the consumer takes whole batches
+	hasProbed    bool        // the batcher has waited for the first wave
+	endProbe     func()      // stops waiting for it
+	repeats      repeats     // numbers equal inputs, for --reuse
 
 	batch      []json.RawMessage // current batch, not yet submitted
 	batchBytes int
@@ -51,12 +63,14 @@ type outlet interface {
 	await(context.Context) error
 	// add takes the current batch, and calls nextBatch.
 	add(context.Context) error
+	// probe lets the pacer hear of the end of the first tasks.
+	probe(context.Context) error
 	// flush is called after the last batch.
 	flush(context.Context) error
 }
 
 func (j *Job) newBatcher(progress *Progress) *batcher {
-	b := &batcher{Job: j, pace: newPacer(j.farm, j.plan, progress), progress: progress}
+	b := &batcher{Job: j, pace: newPacer(j.farm, j.plan, progress), progress: progress, endProbe: func() {}}
 	progress.job.Store(j)
 	b.folders = outFolders{dir: j.plan.OutDir, program: programOf(j.plan.Command), exists: map[string]bool{}}
 	if b.pace.fixedSize == 1 && j.plan.Kind.Has(kinds.Bundles) { // a task for each input
@@ -66,7 +80,11 @@ func (j *Job) newBatcher(progress *Progress) *batcher {
 	for name, value := range j.plan.Args {
 		remaining -= len(name) + len(value)
 	}
-	b.maxBytes = max(min(remaining, describe.MaxChunkBytes), 1)
+	limit := describe.MaxChunkBytes
+	if b.pace.choosesSize() {
+		limit = maxAutomaticBytes
+	}
+	b.maxBytes = max(min(remaining, limit), 1)
 	return b
 }
 
@@ -88,11 +106,17 @@ func (b *batcher) readInputs(ctx context.Context) (_ *describe.Feed, stop func()
 func (b *batcher) sendAll(ctx context.Context, out outlet) error {
 	inputs, stop := b.readInputs(ctx)
 	defer stop()
+	defer func() { b.endProbe() }()
+	shortcuts := mapjob.ShortcutsIn(ctx)
+	b.total, b.hasShortcuts = cmp.Or(b.plan.InputCount(), uint64(shortcuts.Inputs)), shortcuts.Write != nil
 	if err := b.continueJob(ctx, inputs, out.add); err != nil {
 		return err
 	}
 	for !b.stoppedByFarm.Load() {
 		if err := out.await(ctx); err != nil {
+			return err
+		}
+		if err := b.chooseSize(ctx, inputs, out); err != nil {
 			return err
 		}
 		if err := b.fillBatch(ctx, inputs); err != nil {
@@ -111,6 +135,21 @@ func (b *batcher) sendAll(ctx context.Context, out outlet) error {
 	if b.stoppedByFarm.Load() {
 		return record.ErrStopped
 	}
+	return nil
+}
+
+// chooseSize sets the size of the current batch. After the first wave, it waits a moment for the news
+// that the inputs are quick, unless the remaining ones would stay single anyway.
+func (b *batcher) chooseSize(ctx context.Context, inputs *describe.Feed, out outlet) error {
+	wave := uint64(b.pace.firstWave())
+	if !b.hasProbed && b.first >= wave && b.pace.choosesSize() && b.pace.largest > 1 && cmp.Or(b.total, inputs.Count()) >= 2*quickShares*wave {
+		b.hasProbed = true
+		if err := out.probe(ctx); err != nil {
+			return err
+		}
+		b.pace.awaitFirstWave(ctx)
+	}
+	b.size = b.pace.batchSize(b.first, max(b.total, inputs.Count()))
 	return nil
 }
 
@@ -136,7 +175,7 @@ func (b *batcher) fillBatch(ctx context.Context, inputs *describe.Feed) error {
 }
 
 func (b *batcher) full() bool {
-	if len(b.batch) >= int(b.pace.batchSize.Load()) || b.batchBytes >= b.maxBytes || b.leftOver != nil {
+	if len(b.batch) >= b.size || b.batchBytes >= b.maxBytes || b.leftOver != nil {
 		return true
 	}
 	// In a pipeline, a batch ends where the next input waits for another earlier task.
@@ -148,7 +187,7 @@ func (b *batcher) extendBatch(input json.RawMessage) {
 		b.timer.Reset(maxBatchWait)
 	}
 	b.batch = append(b.batch, input)
-	b.batchBytes += len(input)
+	b.batchBytes += len(input) + bytesPerInput
 }
 
 // nextBatch starts a new batch after a submission.
@@ -157,7 +196,8 @@ func (b *batcher) nextBatch() {
 	b.plan.ForgetInputs(b.first, len(b.batch))
 	b.tasks++
 	b.first += uint64(len(b.batch))
-	b.batch = make([]json.RawMessage, 0, len(b.batch))
+	clear(b.batch)
+	b.batch = b.batch[:0]
 	b.batchBytes = 0
 	if b.leftOver != nil {
 		b.extendBatch(b.leftOver)
@@ -187,6 +227,10 @@ func (b *batcher) request(ctx context.Context, wait bool) (*api.Submit, error) {
 	if len(msg.Work.Folders) > 0 {
 		payload.NeedAttributes(msg)
 	}
+	if b.pace.usesBlocks && !b.taskExists {
+		mapjob.Pack(msg.Work)
+		msg.Needs = kinds.WithLevel(msg.Needs, kinds.BlocksLevel)
+	}
 	if b.folderNeed != "" { // only a worker that sees the client's folder may take the task
 		msg.Needs = append(msg.Needs, b.folderNeed)
 		slices.Sort(msg.Needs)
@@ -197,8 +241,9 @@ func (b *batcher) request(ctx context.Context, wait bool) (*api.Submit, error) {
 // newMapTask returns a mapTask for the current batch.
 func (b *batcher) newMapTask() *mapTask {
 	task := &mapTask{id: record.TaskID(b.plan.ID, b.first), first: b.first, inputCount: len(b.batch), inputBytes: b.batchBytes, done: make(chan mapTaskEnd, 1)}
-	if b.plan.KeepInputs {
-		task.inputs = b.batch
+	// With the shortcuts, only failures show their inputs, and the reader fetches those.
+	if b.plan.KeepInputs && (len(b.batch) <= describe.MaxChunk || !b.hasShortcuts) {
+		task.inputs = slices.Clone(b.batch) // nextBatch reuses the memory of the list
 	}
 	return task
 }

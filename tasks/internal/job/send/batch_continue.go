@@ -41,7 +41,7 @@ func (j *Job) Compare(ctx context.Context) error {
 // their size, even if Chunk has changed.
 func (b *batcher) continueJob(ctx context.Context, inputs *describe.Feed, submit func(context.Context) error) error {
 	b.continuing = true
-	defer func() { b.continuing = false }()
+	defer func() { b.continuing, b.taskExists = false, false }()
 	if b.opened.Total == 0 { // the job has no tasks
 		return b.refuseExtraInputs(ctx, inputs)
 	}

@@ -219,3 +219,6 @@ func (s *fileSender) submitWithoutFiles(ctx context.Context) (calls []*api.Call,
 	}
 	return calls, parcels, nil
 }
+
+// probe does nothing, because inputs with files stay single.
+func (*fileSender) probe(context.Context) error { return nil }

@@ -8,7 +8,7 @@ import (
 )
 
 // flow decides when a map may submit its next task. It has two limits. The one for unfinished tasks
-// is low while the map learns the right size of its batches. The one for unread tasks bounds the
+// is low until the first result has arrived. The one for unread tasks bounds the
 // memory of the client and the results that wait in the farm. One goroutine calls wait and add; any
 // can call the other methods.
 type flow struct {

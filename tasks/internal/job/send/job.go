@@ -265,7 +265,7 @@ func (j *Job) HandOver(ctx context.Context, progress *Progress) (record.Job, err
 }
 
 func (b *batcher) handOver(ctx context.Context) (record.Job, error) {
-	if _, err := b.pace.countSlots(ctx); err != nil {
+	if err := b.pace.begin(ctx); err != nil {
 		return record.Job{}, err
 	}
 	var err error

@@ -52,7 +52,7 @@ func (j *Job) Results(ctx context.Context, progress *Progress) (Source, error) {
 		return j.handOverStage(ctx, progress)
 	}
 	b := j.newBatcher(progress)
-	if _, err := b.pace.countSlots(ctx); err != nil {
+	if err := b.pace.begin(ctx); err != nil {
 		return nil, err
 	}
 	b.pace.startFlow()

@@ -25,7 +25,6 @@ func (s streamOutlet) add(ctx context.Context) error {
 		if err := s.await(ctx); err != nil {
 			return err
 		}
-		s.pace.learnFromExisting(len(s.batch))
 	}
 	if s.stoppedByFarm.Load() {
 		return record.ErrStopped
@@ -58,6 +57,9 @@ func (s streamOutlet) add(ctx context.Context) error {
 	return nil
 }
 
+// probe does nothing, because the window awaits the first tasks anyway.
+func (streamOutlet) probe(context.Context) error { return nil }
+
 func (streamOutlet) flush(context.Context) error { return nil }
 
 // handOverOutlet is the outlet of a detached map, and of a stage of a pipeline. At most maxWindow
@@ -78,7 +80,7 @@ func newHandOverOutlet(b *batcher) handOverOutlet {
 
 func (handOverOutlet) await(context.Context) error { return nil }
 
-// add submits the current batch when it gets a token, and lets later batches grow.
+// add submits the current batch when it gets a token.
 func (h handOverOutlet) add(ctx context.Context) error {
 	if err := takeToken(ctx, h.tokens); err != nil {
 		return err
@@ -101,7 +103,6 @@ func (h handOverOutlet) add(ctx context.Context) error {
 		return err
 	}
 	h.nextBatch()
-	h.pace.growWithoutResults(h.tasks)
 	return nil
 }
 
@@ -112,12 +113,28 @@ func (b *batcher) countAccepted(inputs int64) {
 	}
 }
 
+// probe awaits the job's first task in the background, until endProbe is called.
+func (h handOverOutlet) probe(ctx context.Context) error {
+	if err := h.flush(ctx); err != nil { // the task must exist
+		return err
+	}
+	wait := &api.Wait{Id: record.TaskID(h.plan.ID, 0), Timeout: int64(record.WaitRound)}
+	call, err := h.farm.Conn.Start(ctx, &api.Call{Op: &api.Call_Wait{Wait: wait}}, conn.LongCall, func(r *api.Reply, _ error) { h.pace.judge(r.GetTask()) })
+	if err == nil {
+		h.endProbe = func() { h.farm.Conn.Abandon(call) }
+	}
+	return err
+}
+
 // flush waits until the farm has accepted all tasks.
 func (h handOverOutlet) flush(ctx context.Context) error {
 	for range maxWindow {
 		if err := takeToken(ctx, h.tokens); err != nil {
 			return err
 		}
+	}
+	for range maxWindow {
+		h.tokens <- nil
 	}
 	return nil
 }

@@ -172,7 +172,7 @@ func (w *window) onResult(task *mapTask) func(*api.Reply, error) {
 			task.done <- mapTaskEnd{err: err}
 			return
 		}
-		w.countDone(task, len(r.GetTask().GetResults()))
+		w.countDone(task, inputsOf(r.GetTask()))
 		if !task.isRemainder {
 			w.learnFromResult(r.GetTask(), task.inputCount)
 		}

@@ -13,6 +13,7 @@ import (
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/cli/work"
 	"farm/cmd/farm/internal/view"
+	"farm/internal/work/mapjob"
 	"farm/tasks"
 )
 
@@ -24,7 +25,7 @@ func (a *actions) submitMap(ctx context.Context, conn *connect.Connection, src w
 	progress := &mapProgress{conn: conn, run: run, watch: &jobWatch{}, total: total, begun: time.Now(), endText: "sealing the job"}
 	bar := a.io.Progress(progress.line)
 	defer bar.End()
-	job, err := run.Submit(ctx)
+	job, err := run.Submit(mapjob.WithShortcuts(ctx, mapjob.Shortcuts{Inputs: total}))
 	bar.End()
 	if errors.Is(err, tasks.ErrStopped) { // the job has reached its limit of failures
 		a.io.Message(`the job took no further inputs; "farm job failures %s" lists the failed ones`, run.ID)
@@ -57,7 +58,7 @@ func (a *actions) runMapToEnd(ctx context.Context, conn *connect.Connection, src
 	progress := &mapProgress{conn: conn, run: run, watch: watch, total: total, begun: time.Now(), endText: endText}
 	bar := a.showProgress(watch, progress.line)
 	defer bar.End()
-	failed, err := results.addAll(opts.outcomes(a.io.WithWarnings(ctx), run), opts.maxFailures)
+	failed, err := results.addAll(opts.outcomes(mapjob.WithShortcuts(a.io.WithWarnings(ctx), results.shortcuts(total)), run), opts.maxFailures)
 	// A broken output cancels the job. During the loop over the results, tasks.MapRun does that.
 	// The last buffered lines can fail after the loop, so the command must do it here.
 	flushErr := results.stdoutBuffer.flush()
@@ -100,8 +101,11 @@ func (a *actions) runMapToEnd(ctx context.Context, conn *connect.Connection, src
 	lastFold, err := run.Fold(ctx)
 	bar.End()
 	if _, foldFailed := errors.AsType[*tasks.TaskError](err); foldFailed {
-		a.io.Message(`the fold %s of job %s failed, so its total in namespace %s is incomplete; "farm job retry %[2]s" folds the missing results`,
-			opts.FoldCall, run.ID, opts.FoldNamespace)
+		advice := fmt.Sprintf(`"farm job retry %s" folds the missing results`, run.ID)
+		if errors.Is(err, tasks.ErrInvalid) {
+			advice = correctFoldAdvice(opts.Reuse || len(opts.Command) > 0)
+		}
+		a.io.Message("the fold %s of job %s failed, so its total in namespace %s is incomplete; %s", opts.FoldCall, run.ID, opts.FoldNamespace, advice)
 	}
 	if err != nil {
 		return a.reportMapError(ctx, conn, src, run, err)
@@ -110,6 +114,18 @@ func (a *actions) runMapToEnd(ctx context.Context, conn *connect.Connection, src
 		a.tellFoldOrder(j)
 	}
 	return a.showFold(lastFold, opts.json)
+}
+
+// correctTypeAdvice replaces the advice of a retry for a failure for which warning.LosesField reports true.
+const correctTypeAdvice = "correct the type of the results, and start a new job"
+
+// correctFoldAdvice replaces the advice of a retry for a result that does not fit its fold, because
+// that would fail again. mayReuse tells whether a new job can take the results of this one.
+func correctFoldAdvice(mayReuse bool) string {
+	if mayReuse {
+		return "correct the fold, and start a new job with --reuse, which runs no input again"
+	}
+	return "correct the fold or the results, and start a new job"
 }
 
 // explainInputError describes the failed or skipped input that has ended the results, and returns

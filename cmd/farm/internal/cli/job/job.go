@@ -20,6 +20,7 @@ package job
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -35,6 +36,7 @@ import (
 	"farm/cmd/farm/internal/view/console"
 	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/base/text/present"
+	"farm/internal/work/kinds"
 	"farm/internal/work/taskopts"
 	"farm/internal/work/warning"
 	"farm/tasks"
@@ -371,6 +373,22 @@ func (a *actions) tellFoldOrder(j *tasks.Job) {
 	}
 }
 
+// adviceInsteadOfRetry returns what to do if the first failure of a job is in its types, so that a
+// retry would fail again. Otherwise it returns "".
+func adviceInsteadOfRetry(ctx context.Context, conn *connect.Connection, job *tasks.Job) string {
+	if job.FirstError == "" {
+		return ""
+	}
+	switch first, err := conn.Get(ctx, job.FirstError); {
+	case err != nil || first.Error == nil:
+	case job.Failed == 0 && errors.Is(first.Error, tasks.ErrInvalid):
+		return correctFoldAdvice(job.Kind == string(kinds.Command))
+	case job.Failed > 0 && warning.LosesField(first.Error.Message):
+		return correctTypeAdvice
+	}
+	return ""
+}
+
 // jobError returns nil for a successful job, and otherwise an error. With tell, it also prints the
 // error of the first failed task. Without tell, the returned error is silent: it only sets the exit
 // code.
@@ -390,7 +408,9 @@ func (a *actions) jobError(ctx context.Context, conn *connect.Connection, job *t
 	if job.Skipped > 0 {
 		counts += fmt.Sprintf(", %d %s skipped", job.Skipped, present.Noun(int(job.Skipped), "input"))
 	}
-	if job.Incomplete == "" && job.Skipped == 0 { // otherwise a later message gives the advice
+	if advice := adviceInsteadOfRetry(ctx, conn, job); advice != "" {
+		counts += "; " + advice
+	} else if job.Incomplete == "" && job.Skipped == 0 { // otherwise a later message gives the advice
 		counts += fmt.Sprintf(`; "farm job failures %s" lists what is missing, and "farm job retry %[1]s" runs it again`, job.ID)
 	}
 	err := fmt.Errorf("job %s %s: %s", job.ID, job.State, counts)

@@ -17,6 +17,7 @@ import (
 	"farm/internal/namespace"
 	"farm/internal/tables/records"
 	"farm/internal/work/kinds"
+	"farm/internal/work/mapjob"
 	"farm/internal/work/warning"
 	"farm/tasks"
 )
@@ -71,7 +72,7 @@ func (a *actions) completeResultsOptions(ctx context.Context, conn *connect.Conn
 		opts.display.afterSuccess = nil
 		opts.display.stderr = func(r tasks.InputResult) { a.printStderr(r, opts.tag) }
 	}
-	if err := a.loadSignature(ctx, conn, job, opts); err != nil {
+	if err := a.loadColumns(ctx, conn, job, opts); err != nil {
 		return err
 	}
 	if err := work.CheckOutDir(opts.outDir); err != nil {
@@ -80,31 +81,32 @@ func (a *actions) completeResultsOptions(ctx context.Context, conn *connect.Conn
 	return a.farm.ContinueHeld(ctx, conn.Client, job)
 }
 
-// loadSignature sets the signature and the parameter names of the job's function in opts, from
-// which a table takes its columns.
-func (a *actions) loadSignature(ctx context.Context, conn *connect.Connection, job *tasks.Job, opts *resultsOptions) (err error) {
-	output, _ := records.OutputOf(opts.out) // openResults reports a wrong name
-	isCell := job.Kind == "" || job.Kind == string(kinds.Cell)
-	if isCell && (opts.withInputs || output.IsTable()) {
-		if opts.signature, err = signatureOf(ctx, conn, job.ID); err != nil {
-			return err
-		}
-	}
+// loadColumns sets the types and the parameter names of the job's function in opts, from which a
+// table takes its columns.
+func (a *actions) loadColumns(ctx context.Context, conn *connect.Connection, job *tasks.Job, opts *resultsOptions) (err error) {
 	from, fromAll, _ := job.Earlier()
 	opts.getsProducts = len(from)+len(fromAll) > 0
+	output, _ := records.OutputOf(opts.out) // openResults reports a wrong name
+	switch stored := job.Columns(); {
+	case stored != nil:
+		opts.columns, err = records.DecodeSchemas(stored)
+	case job.Kind == string(kinds.Program) && output.IsTable():
+		a.io.Message("job %[2]s does not keep the types of its program, so the columns of %[1]s get the types of their values, and a zero that omitempty omits stays empty; "+
+			"for the declared types, repeat the command \"farm map\" with --id %[2]s and --out", opts.out, job.ID)
+	case (job.Kind == "" || job.Kind == string(kinds.Cell)) && (opts.withInputs || output.IsTable()):
+		// The job is from release 0.12 or earlier, or its types are very large.
+		var signature *types.Signature
+		signature, err = signatureOf(ctx, conn, job.ID)
+		opts.columns = records.SchemasOf(signature)
+	}
 	switch {
 	case opts.getsProducts: // the parameters get earlier results, so they do not name the inputs
 	case job.Parameters != "":
 		opts.parameters = strings.Split(job.Parameters, ",")
-	case opts.signature != nil && opts.signature.Params().Len() > 1:
-		// As in "farm map", only several parameters give names to an input.
-		opts.parameters = records.Parameters(opts.signature).Names()
+	default:
+		opts.parameters = opts.columns.Parameters
 	}
-	if job.Kind == string(kinds.Program) && (output.Format == records.Parquet || output.Format == records.XLSX) {
-		a.io.Message("the farm does not keep the types of a program, so the columns of %s get the types of their values; "+
-			"for the declared types, repeat the command \"farm map\" with --id %s and --out", opts.out, job.ID)
-	}
-	return nil
+	return err
 }
 
 // signatureOf returns the signature of the function that a job calls in its cell, or nil if it is
@@ -136,7 +138,7 @@ func (a *actions) runJobResults(ctx context.Context, conn *connect.Connection, i
 		progress := &jobProgress{watch: watch, begun: time.Now()}
 		endBar = a.showProgress(watch, func() string { return progress.line() + work.TransferText(conn.Transfers()) }).End
 	}
-	failed, err := results.addAll(conn.JobResultsWith(ctx, id, opts.resultOptions()), opts.maxFailures)
+	failed, err := results.addAll(conn.JobResultsWith(mapjob.WithShortcuts(ctx, results.shortcuts(0)), id, opts.resultOptions()), opts.maxFailures)
 	endBar()
 	a.tellKeptFiles(ctx, conn, id, results)
 	if err == nil {

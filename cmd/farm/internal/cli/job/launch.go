@@ -8,11 +8,13 @@ import (
 	"fmt"
 	"iter"
 	"os"
+	"sync"
 
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/cli/work"
 	"farm/cmd/farm/internal/view/datafile"
 	"farm/cmd/farm/internal/view/usage"
+	"farm/internal/base/memory/gcpace"
 	"farm/internal/tables/records"
 	"farm/internal/work/taskopts"
 	"farm/tasks"
@@ -22,6 +24,8 @@ import (
 // results and waits for the end. src is the job's cell, which the caller has checked. For work
 // without a cell, src has only a name for messages.
 func (a *actions) launch(ctx context.Context, opts *jobOptions, src work.Source) error {
+	allowGarbage()
+	opts.columns = records.SchemasOf(opts.signature)
 	// AfterCheck tells package tasks not to check the code and the inputs a second time.
 	ctx = records.WithSignature(taskopts.AfterCheck(ctx), opts.signature)
 	return untilHangup(ctx, func(ctx context.Context) error { return a.runJob(ctx, opts, src) })
@@ -181,3 +185,6 @@ func (a *actions) checkAtFarm(ctx context.Context, conn *connect.Connection, opt
 	}
 	return err
 }
+
+// allowGarbage lets the process collect less often, because the lists of each batch soon become garbage.
+var allowGarbage = sync.OnceFunc(func() { gcpace.AdjustEachCycle(gcpace.ChildGarbage) })

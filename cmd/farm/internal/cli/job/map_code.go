@@ -1,7 +1,6 @@
 package job
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -109,7 +108,7 @@ func (a *actions) loadFolder(ctx context.Context, opts *mapOptions) (work.Source
 		if fold, err = opts.folder.Fold(ctx, a.io, opts.Engine, opts.FoldCall); err != nil {
 			return fold, err
 		}
-		if err := a.checkFoldOfFolder(ctx, opts, fold); err != nil {
+		if err := a.applyFindings(opts, jobcode.OfFold(opts.Call, opts.FoldCall, opts.folder.CheckFoldFits(ctx, opts.Call, opts.FoldCall))); err != nil {
 			return fold, err
 		}
 	}
@@ -128,13 +127,6 @@ func (a *actions) loadFolder(ctx context.Context, opts *mapOptions) (work.Source
 	}
 	opts.noValues = len(jsonfit.Values(sig)) == 0
 	return fold, nil
-}
-
-// checkFoldOfFolder returns an error if the results of a program do not fit its fold.
-func (a *actions) checkFoldOfFolder(ctx context.Context, opts *mapOptions, fold work.Source) error {
-	warning, err := opts.folder.CheckFoldFits(ctx, opts.Call, opts.FoldCall)
-	warnings, refusal := jobcode.OfFold(opts.FoldCall, warning, err)
-	return cmp.Or(a.applyFindings(opts, warnings), fold.Refusal(refusal))
 }
 
 // applyFindings prints the warnings about the code of a map, and refuses a new job whose results

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"go/types"
 	"slices"
 	"strings"
 	"time"
@@ -23,6 +24,7 @@ import (
 // jobOptions has the flags that "farm map" and "farm run" share, and the state that runJob gathers
 // on its way. The embedded tasks.Map describes the job to the farm.
 type jobOptions struct {
+	signature *types.Signature // of the function; nil if there is none, or if its types are unknown
 	tasks.Map
 	verb        string // name of the command, for messages
 	inputs      inputs
@@ -112,15 +114,13 @@ func (o *jobOptions) validate() error {
 	switch {
 	case o.detach && o.out != "":
 		return usage.Errorf("%s: use either --detach or --out; \"farm job results --out\" writes the results later", o.verb)
-	case o.detach && o.withInputs:
-		return usage.Errorf("%s: --detach prints no results; use \"farm job results --with-inputs\" later", o.verb)
 	case o.detach && o.outDir != "":
 		return usage.Errorf("%s: --detach writes no files; use \"farm job results --out-dir\" later", o.verb)
 	case o.detach && o.hasFleet():
 		return usage.Errorf("%s: the workers of %s end with this command, so it cannot --detach; \"farm worker %[2]s\" keeps them running", o.verb, o.slurm.FleetFlag())
 	case o.Handler != "" && o.hasFleet():
 		return usage.Errorf("%s: a handler runs in a program of your own, which %s cannot start", o.verb, o.slurm.FleetFlag())
-	case o.withInputs && o.FoldCall != "" && o.out == "":
+	case o.withInputs && o.FoldCall != "" && o.out == "" && !o.detach:
 		return usage.Errorf("%s: --fold prints only its own value, so --with-inputs needs --out FILE", o.verb)
 	}
 	if err := connect.RefuseGroup(o.FoldNamespace, "a fold combines all results in one"); err != nil {
@@ -159,6 +159,10 @@ func (o *jobOptions) openInputs(ctx context.Context) (datafile.Inputs, error) {
 	}
 	in, err := o.inputs.open(ctx)
 	if err == nil && o.inputs.KeepAll && o.parameters != nil {
+		if o.detach && o.withInputs {
+			return in, usage.Errorf("%s: a detached job stores only the arguments of a function with several parameters; "+
+				"omit --with-inputs, or let the function take a struct, which keeps all columns", o.verb)
+		}
 		// The job gets only the arguments, so keep the other columns for the output.
 		o.rows = &wholeRows{parameters: o.parameters}
 		in.Lines = o.rows.arguments(in.Lines)

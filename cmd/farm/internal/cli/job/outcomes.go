@@ -14,6 +14,7 @@ import (
 	"farm/internal/base/text/plainjson"
 	"farm/internal/base/text/present"
 	"farm/internal/tables/records"
+	"farm/internal/work/mapjob"
 	"farm/internal/work/warning"
 	"farm/tasks"
 )
@@ -41,11 +42,43 @@ type display struct {
 	stderr func(tasks.InputResult)
 }
 
+// shortcuts returns the ways in which a map with a number of inputs, or 0, can hand over whole batches.
+// With files, the reading runs ahead of the outcomes, so each result must take the usual way.
+func (r *resultFile) shortcuts(inputs int64) mapjob.Shortcuts {
+	s := mapjob.Shortcuts{Inputs: inputs, Discards: r.writer == io.Discard && r.outDir == ""}
+	isPlain := r.outDir == "" && !r.withInputs && r.display.text == nil && r.display.afterSuccess == nil && r.io.Template == nil
+	if isPlain {
+		s.Write = r.addBatch
+	}
+	return s
+}
+
+// addBatch writes successful results as lines of JSON. The next add returns its error.
+func (r *resultFile) addBatch(results [][]byte) {
+	r.countEmpty(results[0])
+	lines := r.line[:0]
+	for i, result := range results {
+		if r.zeros != nil {
+			result = r.zeros.Fill(result, r.schema)
+		}
+		lines = append(append(lines, result...), '\n')
+		takesSingleLines := r.table != nil || r.io.OutTerm
+		if len(lines) >= lineBufferBytes || i == len(results)-1 || takesSingleLines {
+			_, r.batchErr = r.writer.Write(lines)
+			if r.batchErr != nil {
+				return
+			}
+			lines = lines[:0]
+		}
+	}
+	r.line = lines
+}
+
 // addAll writes the outcomes of a job, and reports its failed inputs. If more than maxFailures
 // inputs fail, it stops and returns the error of the last one. A negative maxFailures allows any
 // number.
 func (r *resultFile) addAll(outcomes iter.Seq2[tasks.InputResult, error], maxFailures int) (failed int, err error) {
-	defer func() { err = cmp.Or(err, r.stdoutBuffer.flush()) }()
+	defer func() { err = cmp.Or(err, asLimitError(r.batchErr), r.stdoutBuffer.flush()) }()
 	for outcome, err := range outcomes {
 		r.missedFile = r.missedFile || (outcome.Error != nil && warning.MissesFile(outcome.Error.Message))
 		if outcome.Error != nil && r.firstFailure == nil {
@@ -106,9 +139,11 @@ func (r *resultFile) tellFailedInput(outcome tasks.InputResult) {
 // add writes one outcome: as plain text, as a row of the table of --with-inputs, through the
 // template of -o, or as a line of JSON.
 func (r *resultFile) add(outcome tasks.InputResult) (err error) {
+	if r.batchErr != nil {
+		return r.batchErr
+	}
 	r.countEmpty(plainjson.OrNull(outcome.Value))
 	if r.zeros != nil { // a table needs the zeros that omitempty has taken from the JSON
-		r.zeros.Watch(outcome.Value, r.schema)
 		outcome.Value = r.zeros.Fill(outcome.Value, r.schema)
 	}
 	if r.display.cell != nil && (r.table != nil || r.withInputsTable != nil) {
@@ -171,6 +206,9 @@ func (r *resultFile) failedInputsError(jobID string, missing int, hasFiles bool)
 	summary := strings.Join(counts, ", ")
 	if failed == 0 { // the caller names the cause in the earlier job, and the remedy
 		return fmt.Errorf("%s: \"farm job failures %s\" has the list", summary, jobID)
+	}
+	if r.firstFailure != nil && warning.LosesField(r.firstFailure.Error.Message) {
+		return fmt.Errorf("%s: %s", summary, correctTypeAdvice)
 	}
 	filesNote := ""
 	if hasFiles {

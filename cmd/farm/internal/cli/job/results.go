@@ -1,10 +1,10 @@
 package job
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"go/types"
 	"io"
 	"strings"
 
@@ -25,11 +25,11 @@ import (
 
 // outOptions say where the results of a job go.
 type outOptions struct {
-	out       string // path; "" and "-" are standard output
-	rawCSV    bool
-	json      bool // the user has asked for JSON
-	display   display
-	signature *types.Signature // of the function; nil if there is none, or if its types are unknown
+	out     string // path; "" and "-" are standard output
+	rawCSV  bool
+	json    bool // the user has asked for JSON
+	display display
+	columns records.Schemas // the declared types of the inputs and results, as far as they are known
 
 	withInputs         bool
 	getsProducts       bool       // the function gets the results of earlier jobs, so its parameters do not describe the inputs
@@ -69,7 +69,8 @@ type resultFile struct {
 	format    records.Format
 	plainText bool      // the display writes the results as text
 	writer    io.Writer // receives the results: the table, or the file
-	line      []byte    // buffer for one result
+	line      []byte    // buffer for results
+	batchErr  error     // of addBatch
 
 	stdoutBuffer *lineBuffer // buffers standard output; can be nil
 
@@ -137,13 +138,9 @@ func (a *actions) openResults(opts outOptions, total int64) (*resultFile, error)
 
 // openTable makes r collect the results as rows, whose columns have the declared types.
 func (r *resultFile) openTable() (err error) {
-	var inputSchema *records.Schema
-	resultSchema := r.display.cellSchema
-	if r.signature != nil {
-		resultSchema = records.ResultSchema(r.signature)
-	}
-	if r.signature != nil && !r.getsProducts {
-		inputSchema = records.InputSchema(r.signature)
+	inputSchema, resultSchema := r.columns.Inputs, cmp.Or(r.columns.Results, r.display.cellSchema)
+	if r.getsProducts {
+		inputSchema = nil
 	}
 	r.zeros = records.NewZeros(r.format)
 	r.schema = resultSchema

@@ -37,6 +37,7 @@ func (a *actions) jobRetryCommand() *cli.Command {
 	cmdline.Reword(flags, "timeout", "stop an attempt that takes longer than `TIME` (default: 10m)",
 		"raise the time limit of an attempt to `TIME`. Inputs with a higher limit, or without one, stay as they are")
 	flags = append(flags, retryLimitFlag(), raiseRetriesFlag(),
+		&cli.BoolFlag{Name: "fold-any-order", Usage: "add the new results to the total of the fold, instead of folding all results again in the order of the inputs", Destination: &opts.FoldAnyOrder},
 		cmdline.RepeatedFlag("ignore-changes", "for a job with --here: keep its results although the files that match `PATTERN` have changed; may be repeated", &ignored),
 		cmdline.DurationFlag("attempt-timeout", "set the time limit of an attempt to `TIME`, even if that is less than before", &opts.attemptTimeout))
 	return &cli.Command{

@@ -34,6 +34,7 @@ func (a *actions) watchJob(ctx context.Context, conn *connect.Connection, id str
 		stuck := map[string]*stuckNotes{} // by job
 		stragglers := stragglerNotes{}
 		var stageLog stageNotes
+		stoppedPolls := 0 // answers in which the job has reached its limit of failures, but still runs
 		begun := time.Now()
 		// The first request comes early, so that the progress line soon has data.
 		for pause := jobPollInterval / 4; ; pause = jobPollInterval {
@@ -51,6 +52,12 @@ func (a *actions) watchJob(ctx context.Context, conn *connect.Connection, id str
 				explainSlurmWait(&job.Waiting, a.fleet.PendingReason())
 			}
 			w.last.Store(job)
+			if job.Stopped != "" && job.Finished.IsZero() {
+				stoppedPolls++
+				if stoppedPolls == 2 { // most jobs end before the second answer
+					a.io.Message(`job %s has reached its limit of failures, and waits for the inputs that still run; "farm job failures %[1]s" has the reasons`, id)
+				}
+			}
 			stages := append(connect.StagesBefore(job), job)
 			lacksStageBars := len(stages) > 1 && !a.io.CanReplaceLine()
 			if lacksStageBars && time.Since(begun) > quietStart && stageLog.due(stages, time.Now()) {

@@ -50,6 +50,11 @@ var flagGroups = []struct{ commands, title, flags string }{
 	{"call", "Queues", "queue key priority wait-for-room"},
 	{"call", "Connection", "addr"},
 
+	{"job retry", "Failures", "max-failures retries timeout attempt-timeout"},
+	{"job retry", "Placement", "addr cpus memory"},
+	{"job retry", "Continuing", "fold-any-order ignore-changes"},
+	{"job retry", "Outputs", "json o"},
+
 	{"deploy", "What to run", "ns tags arch accept force"},
 	{"deploy", "Inputs", "file arg"},
 	{"deploy", "Placement", "slots cpus memory resource label use"},

@@ -1,7 +1,6 @@
 package ns
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -24,8 +23,8 @@ func (a *actions) withVariable(c *cli.Context, reader *datafile.Reader, selectio
 	}
 	// Mistakes in JSON do not depend on the type, so find them before connecting.
 	if canReadTwice && !reader.Preview && reader.IsJSON() && areSmallFiles(reader.Paths) {
-		for _, err := range reader.Records(false /* tell */) {
-			if err = cmp.Or(err, context.Cause(c.Context)); err != nil {
+		for _, err := range reader.Records(c.Context, false /* tell */) {
+			if err != nil {
 				return err
 			}
 		}

@@ -3,6 +3,7 @@
 package datafile
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -91,13 +92,10 @@ func (r *Reader) OpenInputs(ctx context.Context) (in Inputs, err error) {
 		return in, err
 	}
 	if !regular {
-		return Inputs{Lines: untilDone(ctx, r.Records(withNotes))}, nil
+		return Inputs{Lines: r.Records(ctx, withNotes)}, nil
 	}
 	var kept keptRecords
-	for record, err := range r.Records(withNotes) {
-		if err == nil {
-			err = context.Cause(ctx)
-		}
+	for record, err := range r.Records(ctx, withNotes) {
 		if err != nil {
 			return in, err
 		}
@@ -106,7 +104,7 @@ func (r *Reader) OpenInputs(ctx context.Context) (in Inputs, err error) {
 	}
 	in.Lines = kept.all
 	if kept.tooMany { // they do not fit into memory, so read the files again
-		in.Lines = r.Records(withoutNotes)
+		in.Lines = r.Records(ctx, withoutNotes)
 	}
 	return in, nil
 }
@@ -129,11 +127,11 @@ func (r *Reader) checkInput(path string) (regular bool, err error) {
 }
 
 // Records yields the records of all files. With printNotes, it also prints the notes of the
-// reader, for example about a skipped title.
-func (r *Reader) Records(printNotes bool) iter.Seq2[json.RawMessage, error] {
+// reader, for example about a skipped title. It ends with ctx, even if a pipe blocks.
+func (r *Reader) Records(ctx context.Context, printNotes bool) iter.Seq2[json.RawMessage, error] {
 	return func(yield func(json.RawMessage, error) bool) {
 		for _, path := range r.Paths {
-			if !r.fileRecords(path, printNotes, yield) {
+			if !r.fileRecords(ctx, path, printNotes, yield) {
 				return
 			}
 		}
@@ -141,23 +139,26 @@ func (r *Reader) Records(printNotes bool) iter.Seq2[json.RawMessage, error] {
 }
 
 // fileRecords yields the records of one file, and reports whether the caller wants more.
-func (r *Reader) fileRecords(path string, printNotes bool, yield func(json.RawMessage, error) bool) bool {
+func (r *Reader) fileRecords(ctx context.Context, path string, printNotes bool, yield func(json.RawMessage, error) bool) bool {
 	in := r.Streams.In
 	if path == records.Stdin && r.Streams.InTerm {
 		r.Streams.Message("reading data from the terminal; Ctrl-D ends it")
 	}
 	if path != records.Stdin {
-		f, err := os.Open(path)
+		f, err := untilDone(ctx.Done(), func() (*os.File, error) { return os.Open(path) }) // a named pipe waits for its writer
 		if err != nil {
-			yield(nil, usage.MissingFile(err))
+			yield(nil, cmp.Or(context.Cause(ctx), usage.MissingFile(err)))
 			return false
 		}
 		defer f.Close()
 		in = f
 	}
+	if !isRegularFile(in) {
+		in = &pipeReader{done: ctx.Done(), in: in}
+	}
 	file, err := records.NewReader(in, path, r.ReaderOptions)
 	if err != nil {
-		yield(nil, dataError(err))
+		yield(nil, cmp.Or(context.Cause(ctx), dataError(err)))
 		return false
 	}
 	defer file.Close()
@@ -188,12 +189,17 @@ func (r *Reader) fileRecords(path string, printNotes bool, yield func(json.RawMe
 			}
 			return true
 		}
-		if err != nil {
-			yield(nil, dataError(err))
+		if err != nil || ctx.Err() != nil {
+			yield(nil, cmp.Or(context.Cause(ctx), dataError(err)))
 			return false
 		}
 		if !yield(rec.JSON, nil) {
 			return false
+		}
+		for line := range bytes.Lines(file.NextNumbers()) {
+			if !yield(slices.Clip(line[:len(line)-1]), nil) {
+				return false
+			}
 		}
 	}
 }
@@ -271,41 +277,6 @@ func dataError(err error) error {
 	return usage.Errorf("%v", err)
 }
 
-// untilDone yields the elements of seq until ctx ends, even if seq blocks in a read. Such a
-// read remains until the process ends.
-func untilDone(ctx context.Context, seq iter.Seq2[json.RawMessage, error]) iter.Seq2[json.RawMessage, error] {
-	return func(yield func(json.RawMessage, error) bool) {
-		type item struct {
-			record json.RawMessage
-			err    error
-		}
-		items := make(chan item)
-		stopped := make(chan struct{})
-		defer close(stopped)
-		go func() {
-			defer close(items)
-			for record, err := range seq {
-				select {
-				case items <- item{record, err}:
-				case <-stopped:
-					return
-				}
-			}
-		}()
-		for {
-			select {
-			case it, ok := <-items:
-				if !ok || !yield(it.record, it.err) {
-					return
-				}
-			case <-ctx.Done():
-				yield(nil, context.Cause(ctx))
-				return
-			}
-		}
-	}
-}
-
 // IsJSON reports whether all files are JSON, by a flag or by their names.
 func (r *Reader) IsJSON() bool {
 	return !r.DescribesTable() && !slices.ContainsFunc(r.Paths, func(path string) bool {
@@ -328,18 +299,13 @@ func (r *Reader) HoldsList() bool {
 // Sequence returns all records of data files. It returns an error if they have more than
 // limit bytes together.
 func (r *Reader) Sequence(ctx context.Context, limit int) ([]json.RawMessage, error) {
-	regular, err := r.CheckInputs()
-	if err != nil {
+	if _, err := r.CheckInputs(); err != nil {
 		return nil, err
-	}
-	all := r.Records(withNotes)
-	if !regular {
-		all = untilDone(ctx, all)
 	}
 	var list []json.RawMessage
 	total := 0
-	for record, err := range all {
-		if err = cmp.Or(err, context.Cause(ctx)); err != nil {
+	for record, err := range r.Records(ctx, withNotes) {
+		if err != nil {
 			return nil, err
 		}
 		total += len(record)
@@ -383,7 +349,7 @@ func (r *Reader) First(ctx context.Context) iter.Seq2[json.RawMessage, error] {
 			yield(nil, err)
 			return
 		}
-		Head(untilDone(ctx, r.Records(withNotes)))(yield)
+		Head(r.Records(ctx, withNotes))(yield)
 	}
 }
 

@@ -1,70 +1,11 @@
 package records
 
 import (
-	"errors"
 	"fmt"
-	"io"
-	"math"
 	"reflect"
-
-	"farm/internal/tables/scan"
 )
 
-// Products converts the results of an earlier job for a parameter of the next job's function, by
-// the rules for the records of a JSON file. It treats each result as a file of its own, so that the
-// outcome does not depend on which results share a batch.
-type Products struct {
-	strict bool
-	quick  *fitter // only recognizes the results that fit as they are, so it learns nothing from them
-}
-
-// NewProducts returns a Products. With strict, a key without a field is an error.
-func NewProducts(strict bool) *Products {
-	p := &Products{strict: strict}
-	p.quick = p.newFitter(anyType)
-	return p
-}
-
-func (p *Products) newFitter(t *Type) *fitter {
-	f := newFitter(nil, &Reader{}, &ReaderOptions{Type: t, Strict: p.strict, MaxRecord: math.MaxInt})
-	// The fitter has no scanner, so io.EOF in heldErr keeps it from looking ahead.
-	f.heldErr = io.EOF
-	f.isProduct = true
-	f.conv.numbers.lacksFlags = true
-	return f
-}
-
-// Fit returns valid JSON with its conversions for a type. The error continues a sentence about the
-// result.
-func (p *Products) Fit(result []byte, t *Type) ([]byte, error) {
-	result, t = trimBlank(result), t.complete()
-	if isNull(result) && !t.mayBeNull() && t.method != rawMessageMethod {
-		return nil, &noValueError{"is null", t}
-	}
-	// A type with tags needs convert, which renames the keys that encoding/json would not find.
-	if !t.hasTags && p.quick.fitsAsItIs(result, t) {
-		return result, nil
-	}
-	f := p.newFitter(t)
-	result = f.convert(Record{JSON: result})
-	if f.misfit != "" {
-		return nil, errors.New(f.misfit)
-	}
-	// A result has no lines, so drop the line from the error.
-	if e, ok := errors.AsType[*scan.LineError](f.fileErr); ok {
-		return nil, e.Err
-	}
-	return result, f.fileErr
-}
-
-// zeroAdvice returns advice on how to accept zeros for fields. --zero does not apply to the results
-// of an earlier job.
-func (f *fitter) zeroAdvice(fields ...string) string {
-	if f.isProduct {
-		return "the tag option omitempty accepts the zero value"
-	}
-	return zeroAdvice(fields...)
-}
+// This file describes how the parameters of a stage take the results of earlier jobs.
 
 // TakesNothing reports whether t, which comes from Parameters, describes a function without
 // parameters.
