@@ -20,7 +20,7 @@ const (
 	// MaxChunk is the greatest value of Map.Chunk. A map chooses larger batches only for very short
 	// inputs.
 	MaxChunk = describe.MaxChunk
-	// MaxChunkBytes is the greatest size of a batch in bytes, unless a single input is larger.
+	// MaxChunkBytes is the greatest size in bytes of a batch of Map.Chunk, unless a single input is larger.
 	MaxChunkBytes = describe.MaxChunkBytes
 	// MaxFileInputs is the greatest number of inputs of a map with InputFiles.
 	MaxFileInputs = check.MaxFileInputs

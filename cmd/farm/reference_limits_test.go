@@ -127,7 +127,7 @@ var limitTables = []struct {
 		{"longest time of `farm dev --kill-every`", "cmd/farm/internal/cli/dev.maxKillEvery", "time"},
 		{"inputs in one task", "tasks.MaxChunk", "number"},
 		{"the same if they are very short, and farm chooses the number", "internal/work/mapjob.BlockBatch", "number"},
-		{"inputs in one task, together", "tasks.MaxChunkBytes", "bytes"},
+		{"inputs in one task of --chunk, together", "tasks.MaxChunkBytes", "bytes"},
 		{"results of one task, together", "internal/worker/internal/outcome.MaxLargeResults", "bytes"},
 		{"inputs of a --grid", "internal/tables/grid.MaxInputs", "number"},
 		{"columns of a table", "internal/tables/records.MaxColumns", "number"},

@@ -130,6 +130,8 @@ func TestInterfacesAgree(t *testing.T) {
 	run("similar keys", seeds.Chosen(), trial.similarKeys)
 	run("unconverted job", seeds.Chosen(), trial.unconvertedJob)
 	run("unread results", seeds.Chosen(), trial.unreadResults)
+	run("hidden field", seeds.Chosen(), trial.hiddenField)
+	run("detached table", seeds.Chosen(), trial.detachedTable)
 	run("source", seeds.Chosen(), trial.badSource)
 	for seed := range seeds.Range(1, 3) {
 		run("values", seed, trial.generatedValues)

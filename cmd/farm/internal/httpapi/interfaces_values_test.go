@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"math"
 	"net/http"
+	"os"
+	"path/filepath"
 	"reflect"
 	"strings"
 	"time"
@@ -101,5 +103,44 @@ func Add(r Row) { seen = append(seen, r) }`, declaration, x.random.IntN(len(rows
 				x.t.Errorf("%s, %s, %s:\n got %.300s\nwant %.300s", declaration, name, what, got, want)
 			}
 		}
+	}
+}
+
+// No reader of JSON takes a result without its unexported data, and none advises a retry.
+func (x trial) hiddenField() {
+	const source = `type R struct{ N, secret int }
+func F(n int) any { return R{N: n, secret: n - 1} }`
+	id := x.named(generatedJob{}).id
+	x.send("POST jobs?wait=2m", cell(source, fmt.Sprintf(`"id":%q,"call":"F","inputs":[1,2]`, id)), http.StatusCreated)
+	results := decode[ResultPage](x.t, x.send("GET jobs/"+id+"/results", "", http.StatusOK, "the field secret")).Results
+	if results[0].State != tasks.Succeeded || results[1].State != tasks.Failed {
+		x.t.Errorf("the results are %+v", results)
+	}
+	out, said, ok := x.command("job", "results", "--max-failures", "-1", id)
+	if ok || out != "{\"N\":1}\nnull\n" || !strings.Contains(said, "the field secret") || strings.Contains(said, "farm job retry") {
+		x.t.Errorf("the command prints %q, and says %q", out, said)
+	}
+}
+
+// A detached job keeps what its table needs: the types of its results, and the columns of its inputs.
+func (x trial) detachedTable() {
+	id, dir := x.named(generatedJob{}).id, x.t.TempDir()
+	file := func(name, text string) string {
+		path := filepath.Join(dir, name)
+		check(x.t, os.WriteFile(path, []byte(text), 0o600))
+		return path
+	}
+	source := file("job.go", "type In struct{ N int }\ntype Out struct{ Rest int `json:\",omitempty\"` }\nfunc F(in In) Out { return Out{in.N % 2} }")
+	table := filepath.Join(dir, "out.csv")
+	for _, args := range [][]string{
+		{"map", "--id", id, "--detach", "--with-inputs", "--call", "F", "--in", file("in.csv", "sample,n\na,1\nb,2\n"), source},
+		{"job", "results", "--with-inputs", "--out", table, id},
+	} {
+		if _, said, ok := x.command(args...); !ok {
+			x.t.Fatal(said)
+		}
+	}
+	if got, want := string(must(os.ReadFile(table))(x.t)), "sample,n,Rest,error\na,1,1,\nb,2,0,\n"; got != want {
+		x.t.Errorf("the table is %q, want %q", got, want)
 	}
 }
