@@ -148,9 +148,9 @@ func TestNodeNamesLimits(t *testing.T) {
 	} {
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 		defer cancel()
-		// glibc reserves 64 MiB for each thread, which can use up the address space before farm
-		// checks it.
-		cmd := nodeWithLimit(ctx, t.TempDir(), "export MALLOC_ARENA_MAX=1; "+limit)
+		// glibc reserves an arena of 64 MiB and a stack of 8 MiB for each thread, and Go starts more
+		// threads on a busy machine. That can use up a limit before farm checks it.
+		cmd := nodeWithLimit(ctx, t.TempDir(), "export MALLOC_ARENA_MAX=1; ulimit -s 1024; "+limit)
 		var errs bytes.Buffer
 		cmd.Stderr = &errs
 		_ = cmd.Run()
