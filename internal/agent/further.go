@@ -53,7 +53,8 @@ func (a *Agent) ReadFurther(ctx context.Context, attempt *attempts.Attempt) (*Fu
 		return nil
 	})
 	// A task with results of its own needs no others, and leaves their errors to their own tasks.
-	if isOptional := len(feed.Stops) > 0; err != nil && !errors.Is(err, errStopReading) && (!isOptional || ctx.Err() != nil) {
+	mayIgnoreError := len(feed.Stops) > 0 && ctx.Err() == nil
+	if err != nil && !errors.Is(err, errStopReading) && !mayIgnoreError {
 		return nil, err
 	}
 	count := int(max(f.End, f.First) - f.First)

@@ -30,7 +30,7 @@ type FoldPlan struct {
 	RefoldAt   uint64 // position of the next result for a refold task
 }
 
-// RefoldState tells whether a job folds all its results again.
+// RefoldState is the progress of a refold, in which a job's fold starts over.
 type RefoldState uint8
 
 // The values of RefoldState.

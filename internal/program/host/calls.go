@@ -156,7 +156,8 @@ func (s *server) callEach(c *caller, req *protocol.Request, resp *protocol.Respo
 		dirty = s.checkFolder(task, isLast)
 		resp.Results = append(resp.Results, result)
 		resultBytes += len(result.JSON) + len(result.Encoded) + len(result.Error) + len(result.Missing)
-		isFull := resultBytes > protocol.MaxResults || (resultBytes >= protocol.YieldBytes && req.YieldAfter > 0 && !isLast)
+		yieldsForSize := resultBytes >= protocol.YieldBytes && req.YieldAfter > 0 && !isLast
+		isFull := resultBytes > protocol.MaxResults || yieldsForSize
 		resp.Spent = isFull || s.mustEnd(dirty, isLast)
 		if resp.Spent {
 			return

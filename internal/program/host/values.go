@@ -271,7 +271,8 @@ func (c *caller) encode(values ...reflect.Value) protocol.Result {
 	case err != nil:
 		return protocol.Result{Error: clipMessage(err.Error())}
 	}
-	if !c.forFold && (!c.keepsZones || result.JSON == nil || !gotypes.HasNamedZone(v)) {
+	stageLosesZone := !c.forFold && c.keepsZones && result.JSON != nil && gotypes.HasNamedZone(v)
+	if !c.forFold && !stageLosesZone {
 		return result
 	}
 	exact, err := exactForm(v, result.JSON)

@@ -39,7 +39,8 @@ func DecodeSchemas(data []byte) (c Schemas, err error) {
 	if err := json.Unmarshal(data, &c); err != nil {
 		return Schemas{}, err
 	}
-	if isValid := (c.Inputs == nil || c.Inputs.isValid()) && (c.Results == nil || c.Results.isValid()); !isValid {
+	isInvalid := func(s *Schema) bool { return s != nil && !s.isValid() }
+	if isInvalid(c.Inputs) || isInvalid(c.Results) {
 		return Schemas{}, errors.New("the description of the columns is not valid")
 	}
 	return c, nil

@@ -18,7 +18,7 @@ type Values struct {
 	slow  *fitter // forgets each value
 }
 
-// ValueOptions say which keys an object must have.
+// ValueOptions control how Values treats missing and unknown keys.
 type ValueOptions struct {
 	Strict bool // a key without a field is an error
 	// MayLackKeys leaves a field without a key zero, as JSON APIs do. Beside a key without a field,

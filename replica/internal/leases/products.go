@@ -102,7 +102,7 @@ func readPage(state *scheduler.State, task *record.Task, feedIndex int, feed *ap
 	return fillPage(state.Pipelines.Products(task, feedIndex, first), feed, first, limits)
 }
 
-// fillPage returns a page with the first of the products, which are those of a feed from a position on.
+// fillPage returns as many products as fit into one page. They must begin at the position first.
 func fillPage(products iter.Seq[record.Product], feed *api.Feed, first uint64, limits pageLimits) []*api.ProductRange {
 	p := page{remaining: limits}
 	next, end := first, feed.First+feed.Count

@@ -120,7 +120,7 @@ func (a *actions) runMapToEnd(ctx context.Context, conn *connect.Connection, src
 const correctTypeAdvice = "correct the type of the results, and start a new job"
 
 // correctFoldAdvice replaces the advice of a retry for a result that does not fit its fold, because
-// that would fail again. mayReuse tells whether a new job can take the results of this one.
+// the retry would fail again. mayReuse is true if a new job can reuse this job's results.
 func correctFoldAdvice(mayReuse bool) string {
 	if mayReuse {
 		return "correct the fold, and start a new job with --reuse, which runs no input again"

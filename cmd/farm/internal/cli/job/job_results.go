@@ -87,13 +87,14 @@ func (a *actions) loadColumns(ctx context.Context, conn *connect.Connection, job
 	from, fromAll, _ := job.Earlier()
 	opts.getsProducts = len(from)+len(fromAll) > 0
 	output, _ := records.OutputOf(opts.out) // openResults reports a wrong name
+	isCell := job.Kind == "" || job.Kind == string(kinds.Cell)
 	switch stored := job.Columns(); {
 	case stored != nil:
 		opts.columns, err = records.DecodeSchemas(stored)
 	case job.Kind == string(kinds.Program) && output.IsTable():
 		a.io.Message("job %[2]s does not keep the types of its program, so the columns of %[1]s get the types of their values, and a zero that omitempty omits stays empty; "+
 			"for the declared types, repeat the command \"farm map\" with --id %[2]s and --out", opts.out, job.ID)
-	case (job.Kind == "" || job.Kind == string(kinds.Cell)) && (opts.withInputs || output.IsTable()):
+	case isCell && (opts.withInputs || output.IsTable()):
 		// The job is from release 0.12 or earlier, or its types are very large.
 		var signature *types.Signature
 		signature, err = signatureOf(ctx, conn, job.ID)
