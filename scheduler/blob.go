@@ -138,7 +138,7 @@ func (s *State) valuesOfRecord(prefix, name string, b []byte) (user string, valu
 
 // keptValues returns the values in chunks that a task keeps. Some elements can be nil.
 func keptValues(task *record.Task, checkpoints *blobs.Checkpoints) []*chunk.Manifest {
-	values := append(checkpoints.FilesOf(task.ID), task.LargeResult, task.OutputFiles())
+	values := append(append(checkpoints.FilesOf(task.ID), task.LargeResult), task.ProductFiles()...)
 	if task.HoldsAttachments() {
 		values = append(values, task.Options.Attached.Manifests()...)
 	}
@@ -165,6 +165,9 @@ func (s *State) UploadLowWaterMark() uint64 { return s.blobs.Chunks.LowWaterMark
 func (s *State) RoomForUpload(u *record.Upload) record.Result {
 	return s.checkDiskSpace(&uploadRules, u)
 }
+
+// HasCachedFiles reports whether the state may be able to make room for new files.
+func (s *State) HasCachedFiles() bool { return s.retention.HasCachedFiles() }
 
 // FileSpace returns the present space for files.
 func (s *State) FileSpace() blobs.FileSpace { return s.blobs.Files.Space() }

@@ -10,6 +10,7 @@ import (
 	"farm/scheduler/internal/ledger"
 	"farm/scheduler/internal/loops"
 	"farm/scheduler/internal/namespaces"
+	"farm/scheduler/internal/retention"
 	"farm/scheduler/record"
 )
 
@@ -70,6 +71,14 @@ func (s *State) CheckRecords(stop func() error) (err error) {
 		bodies.add(task)
 		histories.add(task)
 		return s.blobs.Chunks.CheckComplete(task.LargeResult)
+	})
+	each(retention.CachedPrefix, func(_ string, b []byte) error {
+		result, err := record.DecodeTask(b)
+		if err != nil {
+			return err
+		}
+		held.addTask(result)
+		return s.blobs.Chunks.CheckComplete(result.LargeResult)
 	})
 	each(record.BodyPrefix, bodies.check)
 	if err == nil && len(bodies) > 0 {
@@ -152,9 +161,7 @@ func (h heldFiles) addTask(task *record.Task) {
 	if task.HoldsAttachments() {
 		h.add(task.Options.Attached.Manifests()...)
 	}
-	if m := task.OutputFiles(); m != nil {
-		h.add(m)
-	}
+	h.add(task.ProductFiles()...)
 }
 
 func (h heldFiles) addJob(job *record.Job) {

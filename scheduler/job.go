@@ -3,6 +3,7 @@ package scheduler
 import (
 	"bytes"
 
+	"farm/internal/work/kinds"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
 )
@@ -49,7 +50,7 @@ func (s *State) openJob(cmd *record.OpenJob) record.Result {
 	if cmd.PlansFold && job.Ordered && job.Guard != nil && s.Level >= since.PlannedFolds {
 		job.Plan = &record.FoldPlan{}
 	}
-	s.pipelines.Link(job, cmd.Earlier)
+	s.pipelines.Link(job, cmd)
 	s.jobs.Add(job)
 	s.jobs.Touch(job)
 	s.awaitBegin(job) // the task that resets the variables of its fold
@@ -157,8 +158,12 @@ func (s *State) countTaskInJob(job *record.Job, task *record.Task) {
 		}
 	case isFoldTask:
 		job.FoldFailed++
+		job.SkipFailedRefold(task)
 	case task.State == record.Succeeded:
 		job.Succeeded++
+		if job.Stage != nil && s.Level >= since.PassedFiles && task.Options.WorkKind().Has(kinds.Bundles) {
+			job.Stage.Treatment.Add(task.Outcome)
+		}
 		owesFold = !s.foldResults(job, task)
 	default: // failed or cancelled
 		job.Failed++
@@ -214,6 +219,7 @@ func (s *State) finishJobIfDone(job *record.Job) {
 	job.Finished = max(s.Clock, 1) // 0 would mean that the job is open
 	size := s.jobs.Close(job)
 	s.retention.RetainJob(job, size, s.moment())
+	s.retention.ListSpentStages(job, s.moment())
 	s.emit(record.Effect{Kind: record.JobEnded, Job: job})
 	if s.pipelines.IsHeld(job.ID) { // a later job of a pipeline may wait for it
 		s.dependencies.QueueJobEvent(job, s.Order, &s.pending.Ended)

@@ -101,7 +101,7 @@ func (s *State) foldNext(job *record.Job) {
 		// If the first task has expired, the refold task fails for lack of its results.
 		first := job.ID + ".0"
 		refold := newFoldTask(job, cmp.Or(s.Task(first), &record.Task{ID: first}), s.Level)
-		refold.ID = record.RefoldID(first, s.Order)
+		refold.ID = record.RefoldID(first, s.Order, job.Plan.RefoldAt)
 		job.Plan.Refold = record.RefoldRunning
 		job.Folds++
 		s.jobs.Touch(job)

@@ -34,6 +34,9 @@ func (s *State) awaitsEarlier(task *record.Task) bool {
 	case lookup.Skip != "":
 		s.fail(task, source.Skipped, lookup.Skip)
 		return true
+	case lookup.Refusal != "":
+		s.fail(task, source.Dependency, lookup.Refusal)
+		return true
 	case lookup.Awaits != "":
 		s.dependencies.Await(task, lookup.Awaits)
 		s.startWaiting(task)
@@ -47,12 +50,13 @@ func (s *State) awaitsEarlier(task *record.Task) bool {
 	}
 	earlier := s.reusableFor(&record.Submit{Job: task.Job, Options: task.Options})
 	if earlier == nil {
-		s.jobs.ApplyFingerprint(task, s.Level)
+		s.retention.ApplyFingerprint(task, s.Level)
 		return false
 	}
 	// The task succeeds with the result of the earlier one.
 	byDefault := !task.Options.Fingerprint.KeepsFiles // its client has not asked for the files
 	s.blobs.KeepOutputFiles(task, earlier.OutputFiles(), byDefault, s.Clock)
+	s.blobs.HoldPassed(task, earlier.Passed(), byDefault)
 	s.jobs.ReuseResult(earlier, task, s.Level)
 	s.finish(task, record.Succeeded, bytes.Clone(earlier.Outcome))
 	return true

@@ -67,6 +67,7 @@ func (s *State) Job(id string) *record.Job { return s.jobs.Find(id) }
 // of [active.Pipelines] describe them.
 type PipelineQueries interface {
 	IsOpenStage(job string) bool
+	HoldsTask(id string) bool
 	EarlierOf(task *record.Task) []record.EarlierJob
 	Products(task *record.Task, index int, from uint64) iter.Seq[record.Product]
 	FurtherOf(fold *record.Task) active.Further

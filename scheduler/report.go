@@ -84,6 +84,9 @@ func (s *State) completeCurrent(task *record.Task, report *record.Complete) reco
 // applyReport applies the report of a current attempt. ns is the namespace in which it has run, or
 // nil.
 func (s *State) applyReport(task *record.Task, report *record.Complete, ns *record.Namespace) record.Result {
+	if isDone := s.retention.MakeRoomFor(report, s.moment()); !isDone {
+		return s.postponeReport(task)
+	}
 	verdict := s.judgeReport(task, report, ns)
 	if verdict.Checked.Code == record.Missing {
 		return verdict.Checked // the attempt stays current, and the worker reports it again
@@ -326,6 +329,7 @@ func (s *State) applySuccess(task *record.Task, report *record.Complete, childre
 	task.RecordNamedFiles(report.Named)
 	task.LargeResult = report.LargeResult
 	s.blobs.KeepOutputFiles(task, report.Files, report.HasDefaultFiles(s.Level), s.Clock)
+	s.blobs.HoldPassed(task, report.Passed, report.HasDefaultFiles(s.Level))
 	s.jobs.CountDiscarded(task, report.Discarded, s.Level)
 	s.jobs.TakeFurther(task, report.FoldedTo)
 

@@ -105,7 +105,7 @@ func (s *State) submit(cmd *record.Submit, by string) record.Result {
 	s.retention.FreeID(replaced, s.moment())
 	task := s.createTask(cmd, nil /* parent */, by)
 	if !isOfStage {
-		s.jobs.ApplyFingerprint(task, s.Level)
+		s.retention.ApplyFingerprint(task, s.Level)
 	}
 	return record.Result{Code: record.OK, Order: task.Order}
 }

@@ -24,6 +24,9 @@ func (s *State) reusableFor(cmd *record.Submit) *record.Task {
 		return nil
 	}
 	ids := active.NewReusableTasks(s.rec).List(fingerprint.Key()) // the finished tasks with the same work
+	if len(ids) == 0 && s.Level >= since.CachedResults {
+		return s.retention.CachedFor(fingerprint, s.Level)
+	}
 	if s.Level >= since.SeparateRuns && s.tasks.MayHaveServed(ids, s.jobs.FindOpen(cmd.Job)) {
 		// No two inputs of a job may get their result from the same run.
 		return nil

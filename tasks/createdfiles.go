@@ -69,7 +69,7 @@ func (c *Client) SaveFiles(ctx context.Context, id, dir string) error {
 		return info.goneError("its files")
 	}
 	failure := info.Err()
-	hasFiles := task.GetFiles() != nil
+	hasFiles := task.GetFiles() != nil || len(task.GetPassed()) > 0
 	if failure != nil && !hasFiles {
 		return failure
 	}
@@ -100,3 +100,26 @@ func (c *Client) SaveFiles(ctx context.Context, id, dir string) error {
 // canSaveMoreAfter reports whether further files can follow those for which SaveFiles has returned
 // err.
 func canSaveMoreAfter(err error) bool { return err == nil || errors.Is(err, ErrFileConflict) }
+
+// ListFiles returns the files of some results without their contents, in the order of the results.
+//
+// It serves farm's own tools, and other programs do not need it.
+func (c *Client) ListFiles(ctx context.Context, results []InputResult) (files []CreatedFile, err error) {
+	for i := range results {
+		for _, passed := range results[i].bundles {
+			entries, err := deliver.Entries(ctx, c.farm, passed)
+			if err != nil {
+				return nil, fmt.Errorf("files of task %s: %w", results[i].Task, err)
+			}
+			for _, e := range entries {
+				files = append(files, CreatedFile{Path: e.Name, Size: e.Size})
+			}
+		}
+	}
+	return files, nil
+}
+
+// HasFiles reports whether the farm keeps files for the input, created or passed ones.
+//
+// It serves farm's own tools, and other programs do not need it.
+func (r *InputResult) HasFiles() bool { return len(r.bundles) > 0 }

@@ -48,6 +48,7 @@ type jobLists struct {
 	stragglers []Straggler
 
 	from, fromAll, after []string
+	groupBy              []string
 	stages               []*Job
 
 	columns []byte
@@ -68,7 +69,7 @@ func newJobLists(j *api.Job) *jobLists {
 	if len(j.GetWorkers())+len(j.GetStragglers())+len(j.GetStages())+earlier+len(j.GetSignature().GetColumns()) == 0 {
 		return nil
 	}
-	l := &jobLists{from: j.From, fromAll: j.FromAll, after: j.After, columns: j.Signature.GetColumns()}
+	l := &jobLists{from: j.From, fromAll: j.FromAll, after: j.After, groupBy: j.GroupBy, columns: j.Signature.GetColumns()}
 	for _, stage := range j.Stages {
 		l.stages = append(l.stages, newJob(stage))
 	}

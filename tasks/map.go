@@ -42,16 +42,24 @@ type Map struct {
 	// MapRun.Submit, but need not have ended. See docs/pipelines.md.
 	//
 	// With From, the map has the inputs of these jobs, so pass nil as its own. Each input runs as
-	// soon as it has succeeded in all of them. With FromAll and After, each input waits until the
+	// soon as it has succeeded in all of them. If the map has inputs of its own, they must be objects,
+	// and it combines each of them with each input of these jobs. With FromAll and After, each input waits until the
 	// whole jobs have succeeded; nil inputs then mean one run.
 	//
-	// A function or handler gets no input, but the result of its input in each job of From, and
-	// then a slice of all results for each job of FromAll. A command reads the earlier output on
+	// A function or handler gets no input, but the result of its input in each job of From, then
+	// the values of its own input, and then a slice of all results for each job of FromAll. A command reads the earlier output on
 	// standard input. Commands and programs find the files in their folder that the earlier runs
 	// have created. After passes nothing on. An input whose earlier run has failed ends with
 	// ErrSkipped.
 	From, FromAll []string
 	After         []string `option:"-"`
+	// GroupBy has placeholders, such as "{sample}". The map then has one input for each different key
+	// among the inputs of the jobs in From. It starts when all members of its group have succeeded, and
+	// gets their results and files as with FromAll.
+	GroupBy []string
+	// PassFiles lets a command or program pass on the files of earlier jobs that it has not changed.
+	// Otherwise later stages get only the files that it has created or changed.
+	PassFiles bool
 	// Source is a program, and Call the name of its function to call for each input. If the
 	// function has several parameters, each input is a JSON array of arguments. A new job is
 	// refused if the function changes a package variable that lacks the line //farm:cache.
@@ -101,7 +109,7 @@ type Map struct {
 	Supplied map[string]SuppliedFile `json:"-"`
 	// Reuse gives an input of a program or command the result and the files of a kept successful
 	// task of the same token that had the same work. Each input then has a task of its own. See
-	// docs/jobs.md for what farm compares, and Job.Reused and MapRun.Doubts.
+	// docs/reuse.md for what farm compares, and Job.Reused and MapRun.Doubts.
 	Reuse bool
 	// IgnoreChanges has patterns of files and folders, such as "notes.md" or "**/*.log". With Here,
 	// a map ends with ErrConflict before anything runs if it would reuse or keep a result, and a
@@ -200,7 +208,8 @@ type MapRun struct {
 	inputs   iter.Seq2[json.RawMessage, error]
 	progress send.Progress
 	findings describe.Findings
-	mayJoin  bool // the map takes the ID of a running job with the same work, if there is one
+	compared []string // see CompareOnly
+	mayJoin  bool     // the map takes the ID of a running job with the same work, if there is one
 }
 
 // Map prepares a map over inputs. Range over Results to execute it:

@@ -29,6 +29,8 @@ func (r *MapRun) describe() *describe.Map {
 	if m.Spec.Engine == "" && conn.HasCell(m.Spec) {
 		m.Spec.Engine = r.c.conn.DefaultEngine
 	}
+	m.Spec.Spreads = len(spec.From) > 0 && r.inputs != nil
+	m.Compared = r.compared
 	valuesFromMap.Copy(&m.Options, spec)
 	if spec.Supplied != nil {
 		m.Supplied = payload.Store{}
@@ -46,9 +48,13 @@ func (m *Map) jobSpec() *api.JobSpec {
 	spec.Kind, spec.Handler = m.kind().Stated(), m.Handler
 	spec.KeepFiles, spec.KeepFailedFiles = m.KeepFiles, m.KeepFailedFiles
 	spec.From, spec.FromAll, spec.After = m.From, m.FromAll, m.After
+	spec.GroupBy, spec.PassFiles = m.GroupBy, m.PassFiles
 	if m.kind().Has(kinds.KeptFiles) {
 		// The default for created files; with Here they stay in the folder anyway.
 		spec.Leftovers = api.LeftoversOf(spec.Kind, !m.DiscardFiles && !m.Here)
+		if m.DiscardFiles { // later stages must know that this is the user's choice
+			spec.Leftovers = api.Leftovers_LEFTOVERS_DISCARD
+		}
 	}
 	if !spec.GetsProducts() { // the function gets the inputs, and not the results of earlier jobs
 		spec.Parameters = m.Program.payload().Parameters(m.Call)

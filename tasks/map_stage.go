@@ -9,7 +9,9 @@ import (
 	"iter"
 	"slices"
 
+	"farm/internal/api"
 	"farm/tasks/internal/job/check"
+	"farm/tasks/internal/job/record"
 )
 
 // Inputs yields the inputs of the map. Those of a map with From come from its first earlier job. An
@@ -33,12 +35,16 @@ func (h *JobHandle) FirstCause(ctx context.Context, position uint64) (job string
 	if err != nil {
 		return "", nil, err
 	}
+	var members []*api.Members
+	if task, err := h.c.farm.TaskWithOptions(ctx, record.TaskID(h.ID, position)); err == nil { // otherwise the input is in a batch
+		members = task.GetOptions().GetMembers()
+	}
 	from, fromAll, after := stage.Earlier()
 	for i, id := range slices.Concat(from, fromAll, after) {
 		earlier := h.c.JobHandle(id)
 		needsWholeJob := i >= len(from) // of a job in From, the stage needs only the same position
 		cause, err := earlier.firstFailure(ctx, func(e *InputError) bool {
-			return needsWholeJob || (e.Position == position && !e.Fold && !e.Joined)
+			return needsWholeJob || (isSource(members, i, position, e.Position) && !e.Fold && !e.Joined)
 		})
 		switch {
 		case err != nil:
@@ -82,4 +88,29 @@ func (h *JobHandle) firstFailure(ctx context.Context, wanted func(*InputError) b
 		}
 	}
 	return first, nil
+}
+
+// isSource reports whether the input of a stage at a position needs the input at another position in
+// the job of From with an index. members is nil unless the stage groups or spreads.
+func isSource(members []*api.Members, index int, position, earlierPosition uint64) bool {
+	if members == nil {
+		return position == earlierPosition
+	}
+	return slices.ContainsFunc(members[index].Ranges, func(r *api.InputRange) bool {
+		return r.First <= earlierPosition && earlierPosition < r.First+r.Count
+	})
+}
+
+// CompareOnly names the columns of the inputs on which the results of a command depend, so that Reuse
+// ignores the others. These columns must tell all inputs apart.
+//
+// It serves farm's own tools, and other programs do not need it.
+func (r *MapRun) CompareOnly(columns []string) { r.compared = columns }
+
+// GroupBy returns the placeholders by which the job groups its inputs, as in Map.GroupBy.
+func (j *Job) GroupBy() []string {
+	if j.lists == nil {
+		return nil
+	}
+	return j.lists.groupBy
 }

@@ -38,7 +38,21 @@ func (c *Client) Retry(ctx context.Context, id string) (*Info, error) {
 		return nil, fmt.Errorf("retry %s: %w", id, err)
 	}
 	warnAboutCautions(ctx, before)
+	if job := r.GetTask().GetJob(); job != "" {
+		if err := c.retryLaterStages(ctx, job); err != nil {
+			return nil, fmt.Errorf("retry %s: %w", id, err)
+		}
+	}
 	return newInfo(r.GetTask()), nil
+}
+
+// retryLaterStages brings back what the later stages of a job have skipped, after the retry of some of
+// its tasks. They skip an input again if its cause remains.
+func (c *Client) retryLaterStages(ctx context.Context, job string) error {
+	if _, err := c.do(ctx, &api.Call{Op: &api.Call_RetryJob{RetryJob: &api.RetryJob{Id: job, OnlyLater: true}}}); err != nil {
+		return fmt.Errorf("the input runs again, but the stages after job %s do not: %w", job, err)
+	}
+	return nil
 }
 
 // Drop removes a failed or cancelled task before its retention period is over. It also removes a
@@ -212,6 +226,11 @@ func (c *Client) changeBatch(ctx context.Context, q *api.ChangeTasks) (refused [
 	refused = make([]error, len(q.Ids))
 	for _, refusal := range r.GetRefusals().GetRefusals() {
 		refused[refusal.Index] = conn.ReplyError(refusal.Error)
+	}
+	for _, job := range r.GetRefusals().GetFollowedJobs() {
+		if err := c.retryLaterStages(ctx, job); err != nil {
+			return refused, err
+		}
 	}
 	return refused, nil
 }

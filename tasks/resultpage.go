@@ -51,7 +51,8 @@ type InputResult struct {
 	// Joined is set for a task that has joined the job, see ResultOptions.Joined.
 	Joined bool
 
-	exact []byte // the result of a cell's function, if Value lacks something
+	exact   []byte             // the result of a cell's function, if Value lacks something
+	bundles []*api.PassedFiles // its files
 }
 
 // maxResultPageBytes is the size of the results at which a page ends early.

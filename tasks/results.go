@@ -92,7 +92,8 @@ func (c *Client) outputTo(o ResultOptions, yield func(InputResult, error) bool) 
 func newInputResult(result *read.Result, files deliver.Files) InputResult {
 	out := InputResult{Position: result.Position, Task: result.Task, State: State(result.State), Input: result.Input, Value: result.Value, Error: newTaskError(result.Task, result.Error),
 		Stderr: result.Stderr, StderrCut: result.StderrCut, StderrEnd: result.StderrEnd, StderrInputs: result.StderrInputs,
-		CreatedBytes: int64(result.Created.GetSize()), Discarded: result.Discarded, Notice: result.Notice, FailedFiles: files.FailedFolder, Joined: result.Joined, exact: result.Exact}
+		CreatedBytes: int64(result.Created.GetSize()), Discarded: result.Discarded, Notice: result.Notice, FailedFiles: files.FailedFolder, Joined: result.Joined, exact: result.Exact,
+		bundles: result.Bundles()}
 	for _, conflict := range files.Conflicts {
 		out.Conflicts = append(out.Conflicts, FileConflict(conflict))
 	}

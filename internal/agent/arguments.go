@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"farm/internal/agent/attempts"
 	"farm/internal/api"
@@ -54,6 +55,8 @@ func (a *Agent) ReadArguments(ctx context.Context, attempt *attempts.Attempt, wa
 			return nil, err
 		}
 	}
+	args.addOwn(attempt.Work.OwnArguments)
+
 	// If the attempt cannot leave inputs to a later task, a shortened batch makes the task fail.
 	// The leader then divides the batch.
 	isShortened := len(args.Inputs) < inputCount
@@ -67,6 +70,15 @@ func (a *Agent) ReadArguments(ctx context.Context, attempt *attempts.Attempt, wa
 		}
 	}
 	return args, nil
+}
+
+// addOwn adds the arguments that the one input of a spreading stage brings itself. They come before
+// the lists.
+func (a *Arguments) addOwn(values [][]byte) {
+	for _, value := range values {
+		a.Jobs = slices.Insert(a.Jobs, len(a.Jobs)-len(a.Lists), "--grid") // the client has checked the value, so no error names this
+		a.Inputs[0] = arguments.AppendResult(a.Inputs[0], value, nil /* exact */, false /* isOutput */)
+	}
 }
 
 // addForOneInput adds a product that belongs to one input.
@@ -91,7 +103,7 @@ func (a *Arguments) addForOneInput(feed *api.Feed, p Product) (err error) {
 		}
 		a.feedBytes += len(a.Inputs[i])
 		if p.Files != nil {
-			a.Files[i] = append(a.Files[i], mapjob.Files{Job: feed.Job, Position: p.Position, Bundle: p.Files})
+			a.Files[i] = append(a.Files[i], p.Files...)
 		}
 	}
 	if a.feedBytes > mapjob.MaxBatchBytes { // the batch ends with this input
@@ -118,11 +130,10 @@ func (a *Arguments) addForAllInputs(feed *api.Feed, p Product) (err error) {
 		return errStopReading
 	}
 	if p.Files != nil {
-		files := mapjob.Files{Job: feed.Job, Position: p.Position, Bundle: p.Files}
 		if feed.Shared { // other inputs of the stage may get these files too
-			a.CommonFiles = append(a.CommonFiles, files)
-		} else { // the stage has one input
-			a.Files[0] = append(a.Files[0], files)
+			a.CommonFiles = append(a.CommonFiles, p.Files...)
+		} else { // the task has one input
+			a.Files[0] = append(a.Files[0], p.Files...)
 		}
 	}
 	a.Lists[feedList], err = appendResult(a.Lists[feedList], p)

@@ -37,9 +37,9 @@ type Product struct {
 	Position uint64
 	Refusal  *api.TaskError // if it is not nil, the input that needs the product must fail with it
 	mapjob.Result
-	Type     string        // Go type of the result, as in api.Outcome.ResultType
-	IsOutput bool          // the result is the output of a command
-	Files    *api.Manifest // nil if there are none
+	Type     string         // Go type of the result, as in api.Outcome.ResultType
+	IsOutput bool           // the result is the output of a command
+	Files    []mapjob.Files // the passed files, and then the created ones
 }
 
 // WantsFiles reports whether an attempt takes the files of the feed with the given index. Several
@@ -58,9 +58,10 @@ func (a *Agent) EachProduct(ctx context.Context, attempt *attempts.Attempt, feed
 	position, page := feed.First, feed.Products
 	for {
 		for _, span := range page {
+			position += span.Gap
 			err := a.withResults(ctx, feed, span, want, func(results *api.Outcome) (err error) {
 				for i := 0; i < int(span.Count) && err == nil; i++ {
-					product := productOf(attempt, feed.Job, position+uint64(i), span, results, int(span.Index)+i, want)
+					product := productOf(attempt, feedIndex, position+uint64(i), span, results, int(span.Index)+i, want)
 					err = visit(product)
 				}
 				return err
@@ -80,7 +81,8 @@ func (a *Agent) EachProduct(ctx context.Context, attempt *attempts.Attempt, feed
 }
 
 // productOf returns one product of a range. Its result is at the given index in results.
-func productOf(attempt *attempts.Attempt, job string, position uint64, span *api.ProductRange, results *api.Outcome, index int, want Wanted) Product {
+func productOf(attempt *attempts.Attempt, feedIndex int, position uint64, span *api.ProductRange, results *api.Outcome, index int, want Wanted) Product {
+	job := attempt.Assign.Feeds[feedIndex].Job
 	p := Product{Position: position, Refusal: span.Error, IsOutput: span.IsOutput}
 	if p.Refusal != nil {
 		return p
@@ -89,7 +91,7 @@ func productOf(attempt *attempts.Attempt, job string, position uint64, span *api
 		p.Result, p.Type = mapjob.ResultAt(results, index), results.GetResultType()
 	}
 	if want.Files {
-		p.Files = span.Files
+		p.Files = filesOf(attempt.Assign.Feeds, feedIndex, position, span)
 	}
 	// The stage runs with --here, so files stay in the folder of the client.
 	isHere := attempt.Assign.Folder != ""
@@ -104,8 +106,34 @@ func productOf(attempt *attempts.Attempt, job string, position uint64, span *api
 	case !isHere && want.Files && span.Discarded != "":
 		const text = "input %d of job %s has not kept its files, such as %.200q: repeat the pipeline with --keep-files for that stage"
 		p.Refusal = mapjob.InputErrorf(mapjob.Unusable, text, position, job, span.Discarded).TaskError
+	case !isHere && want.Files && span.LostLink != "":
+		const text = "input %d of job %s has created the link %.200q, which cannot travel, because it leads to no file in the folder of that run: " +
+			"let that stage copy the target or remove the link, or give it --keep-files=false if no stage needs its files"
+		p.Refusal = mapjob.InputErrorf(mapjob.Unusable, text, position, job, span.LostLink).TaskError
 	}
 	return p
+}
+
+// filesOf returns the bundles of a product in the feed with an index.
+func filesOf(feeds []*api.Feed, feedIndex int, position uint64, span *api.ProductRange) (list []mapjob.Files) {
+	if span.Files == nil && len(span.Passed) == 0 {
+		return nil
+	}
+	created := mapjob.Files{Job: feeds[feedIndex].Job, Position: position, Bundle: span.Files, Feed: feedIndex}
+	for _, other := range feeds { // a job is newer than all jobs that it follows
+		if other.Created > feeds[feedIndex].Created {
+			created.Age += 2
+		}
+	}
+	for _, files := range span.Passed {
+		passed := created
+		passed.Bundle, passed.Without, passed.Age = files.Bundle, files.Without, created.Age+1
+		list = append(list, passed)
+	}
+	if span.Files != nil {
+		list = append(list, created)
+	}
+	return list
 }
 
 // largeResultKey identifies a large result in the cache by the hashes of its chunks.

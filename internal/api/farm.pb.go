@@ -409,7 +409,7 @@ func (x ChangeStep_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangeStep_Change.Descriptor instead.
 func (ChangeStep_Change) EnumDescriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{222, 0}
+	return file_farm_proto_rawDescGZIP(), []int{224, 0}
 }
 
 type Calls struct {
@@ -2583,8 +2583,10 @@ type Work struct {
 	FileAttributes bool     `protobuf:"varint,941,opt,name=file_attributes,json=fileAttributes,proto3" json:"file_attributes,omitempty"`
 	Folders        []string `protobuf:"bytes,942,rep,name=folders,proto3" json:"folders,omitempty"` // for a command: folders to create in its own
 	// For a command: variables that its scripts read, and that the client has. A worker that lacks one does not start it.
-	Exported      []string  `protobuf:"bytes,2464,rep,name=exported,proto3" json:"exported,omitempty"`
-	Leftovers     Leftovers `protobuf:"varint,2461,opt,name=leftovers,proto3,enum=farm.v1.Leftovers" json:"leftovers,omitempty"` // the leader copies it from Submit
+	Exported  []string  `protobuf:"bytes,2464,rep,name=exported,proto3" json:"exported,omitempty"`
+	Leftovers Leftovers `protobuf:"varint,2461,opt,name=leftovers,proto3,enum=farm.v1.Leftovers" json:"leftovers,omitempty"` // the leader copies it from Submit
+	// For the function of a stage that spreads: the arguments that follow the results of JobSpec.from, as JSON.
+	OwnArguments  [][]byte `protobuf:"bytes,2540,rep,name=own_arguments,json=ownArguments,proto3" json:"own_arguments,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2864,6 +2866,13 @@ func (x *Work) GetLeftovers() Leftovers {
 	return Leftovers_LEFTOVERS_UNSTATED
 }
 
+func (x *Work) GetOwnArguments() [][]byte {
+	if x != nil {
+		return x.OwnArguments
+	}
+	return nil
+}
+
 // NamedFile is a file that a command names or declares, and that does not travel. It need not exist.
 type NamedFile struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3091,9 +3100,13 @@ type Submit struct {
 	// calls can overtake each other, and this keeps their order.
 	Follows string `protobuf:"bytes,106,opt,name=follows,proto3" json:"follows,omitempty"`
 	// ID of the step whose part the task is. Before its OpenStep, the reply is the error NOT_FOUND.
-	Step          string    `protobuf:"bytes,2300,opt,name=step,proto3" json:"step,omitempty"`
-	Leftovers     Leftovers `protobuf:"varint,2301,opt,name=leftovers,proto3,enum=farm.v1.Leftovers" json:"leftovers,omitempty"` // it becomes Work.leftovers
-	NoReceipt     bool      `protobuf:"varint,2319,opt,name=no_receipt,json=noReceipt,proto3" json:"no_receipt,omitempty"`       // the ID is only an idempotency key, and is free again when the task expires
+	Step      string    `protobuf:"bytes,2300,opt,name=step,proto3" json:"step,omitempty"`
+	Leftovers Leftovers `protobuf:"varint,2301,opt,name=leftovers,proto3,enum=farm.v1.Leftovers" json:"leftovers,omitempty"` // it becomes Work.leftovers
+	NoReceipt bool      `protobuf:"varint,2319,opt,name=no_receipt,json=noReceipt,proto3" json:"no_receipt,omitempty"`       // the ID is only an idempotency key, and is free again when the task expires
+	// For the one input of a stage that groups or spreads: the inputs whose products it gets, in each job of JobSpec.from.
+	Members []*Members `protobuf:"bytes,2540,rep,name=members,proto3" json:"members,omitempty"`
+	// With reuse: a result from the cache counts only if its job has begun at this time or later.
+	CachedSince   int64 `protobuf:"varint,2541,opt,name=cached_since,json=cachedSince,proto3" json:"cached_since,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3415,6 +3428,20 @@ func (x *Submit) GetNoReceipt() bool {
 	return false
 }
 
+func (x *Submit) GetMembers() []*Members {
+	if x != nil {
+		return x.Members
+	}
+	return nil
+}
+
+func (x *Submit) GetCachedSince() int64 {
+	if x != nil {
+		return x.CachedSince
+	}
+	return 0
+}
+
 // RetryTask makes a failed or cancelled task run again.
 type RetryTask struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3578,6 +3605,7 @@ func (x *ChangeTasks) GetRequest() string {
 type Refusals struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Refusals      []*Refusal             `protobuf:"bytes,1,rep,name=refusals,proto3" json:"refusals,omitempty"`
+	FollowedJobs  []string               `protobuf:"bytes,2540,rep,name=followed_jobs,json=followedJobs,proto3" json:"followed_jobs,omitempty"` // after a retry: the jobs of the tasks, as far as later stages need them
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3615,6 +3643,13 @@ func (*Refusals) Descriptor() ([]byte, []int) {
 func (x *Refusals) GetRefusals() []*Refusal {
 	if x != nil {
 		return x.Refusals
+	}
+	return nil
+}
+
+func (x *Refusals) GetFollowedJobs() []string {
+	if x != nil {
+		return x.FollowedJobs
 	}
 	return nil
 }
@@ -6826,6 +6861,104 @@ func (x *OpenJob) GetRun() string {
 }
 
 // JobSpec contains the settings that all tasks of a job share.
+// Members are some inputs of a job, in ascending order.
+type Members struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Ranges        []*InputRange          `protobuf:"bytes,1,rep,name=ranges,proto3" json:"ranges,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Members) Reset() {
+	*x = Members{}
+	mi := &file_farm_proto_msgTypes[59]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Members) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Members) ProtoMessage() {}
+
+func (x *Members) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[59]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Members.ProtoReflect.Descriptor instead.
+func (*Members) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{59}
+}
+
+func (x *Members) GetRanges() []*InputRange {
+	if x != nil {
+		return x.Ranges
+	}
+	return nil
+}
+
+// PassedFiles are the files of a bundle that a task has received from an earlier job, and passes on.
+type PassedFiles struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Bundle        *Manifest              `protobuf:"bytes,1,opt,name=bundle,proto3" json:"bundle,omitempty"`
+	Without       [][]byte               `protobuf:"bytes,2,rep,name=without,proto3" json:"without,omitempty"` // names of the entries that it does not pass on, sorted
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PassedFiles) Reset() {
+	*x = PassedFiles{}
+	mi := &file_farm_proto_msgTypes[60]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PassedFiles) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PassedFiles) ProtoMessage() {}
+
+func (x *PassedFiles) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[60]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PassedFiles.ProtoReflect.Descriptor instead.
+func (*PassedFiles) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{60}
+}
+
+func (x *PassedFiles) GetBundle() *Manifest {
+	if x != nil {
+		return x.Bundle
+	}
+	return nil
+}
+
+func (x *PassedFiles) GetWithout() [][]byte {
+	if x != nil {
+		return x.Without
+	}
+	return nil
+}
+
 type JobSpec struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Source        string                 `protobuf:"bytes,1,opt,name=source,proto3" json:"source,omitempty"`
@@ -6857,18 +6990,24 @@ type JobSpec struct {
 	FoldNeedsKeys bool      `protobuf:"varint,2471,opt,name=fold_needs_keys,json=foldNeedsKeys,proto3" json:"fold_needs_keys,omitempty"`
 	Leftovers     Leftovers `protobuf:"varint,2461,opt,name=leftovers,proto3,enum=farm.v1.Leftovers" json:"leftovers,omitempty"` // for the tasks that have none in their Work
 	// The earlier jobs of a stage of a pipeline. They must have all their inputs.
-	From          []string      `protobuf:"bytes,2462,rep,name=from,proto3" json:"from,omitempty"`                            // each input waits for its own position in these jobs, and gets its products
-	FromAll       []string      `protobuf:"bytes,2463,rep,name=from_all,json=fromAll,proto3" json:"from_all,omitempty"`       // each input waits for the success of these jobs, and gets all their products
-	After         []string      `protobuf:"bytes,2464,rep,name=after,proto3" json:"after,omitempty"`                          // each input waits for the success of these jobs
-	InputType     []byte        `protobuf:"bytes,2465,opt,name=input_type,json=inputType,proto3" json:"input_type,omitempty"` // for a program with from or from_all: the parameters of call, as in Findings
-	Signature     *JobSignature `protobuf:"bytes,2470,opt,name=signature,proto3" json:"signature,omitempty"`                  // of call, if the client knows it; the farm only keeps it
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	From      []string      `protobuf:"bytes,2462,rep,name=from,proto3" json:"from,omitempty"`                            // each input waits for its own position in these jobs, and gets its products
+	FromAll   []string      `protobuf:"bytes,2463,rep,name=from_all,json=fromAll,proto3" json:"from_all,omitempty"`       // each input waits for the success of these jobs, and gets all their products
+	After     []string      `protobuf:"bytes,2464,rep,name=after,proto3" json:"after,omitempty"`                          // each input waits for the success of these jobs
+	InputType []byte        `protobuf:"bytes,2465,opt,name=input_type,json=inputType,proto3" json:"input_type,omitempty"` // for a program with from or from_all: the parameters of call, as in Findings
+	Signature *JobSignature `protobuf:"bytes,2470,opt,name=signature,proto3" json:"signature,omitempty"`                  // of call, if the client knows it; the farm only keeps it
+	// With one of the next two fields, each task has one input and names its Submit.members. They need level 13.
+	GroupBy   []string `protobuf:"bytes,2540,rep,name=group_by,json=groupBy,proto3" json:"group_by,omitempty"`        // the placeholders by which the stage groups the inputs of from
+	Spreads   bool     `protobuf:"varint,2541,opt,name=spreads,proto3" json:"spreads,omitempty"`                      // the stage combines each of these inputs or groups with inputs of its own
+	PassFiles bool     `protobuf:"varint,2542,opt,name=pass_files,json=passFiles,proto3" json:"pass_files,omitempty"` // each task passes on the received files that it has not changed; needs level 13
+	// For a command whose inputs are objects: the members that Submit.reuse compares. Empty: all.
+	ComparedColumns []string `protobuf:"bytes,2543,rep,name=compared_columns,json=comparedColumns,proto3" json:"compared_columns,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *JobSpec) Reset() {
 	*x = JobSpec{}
-	mi := &file_farm_proto_msgTypes[59]
+	mi := &file_farm_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6880,7 +7019,7 @@ func (x *JobSpec) String() string {
 func (*JobSpec) ProtoMessage() {}
 
 func (x *JobSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[59]
+	mi := &file_farm_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6893,7 +7032,7 @@ func (x *JobSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobSpec.ProtoReflect.Descriptor instead.
 func (*JobSpec) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{59}
+	return file_farm_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *JobSpec) GetSource() string {
@@ -7085,6 +7224,34 @@ func (x *JobSpec) GetSignature() *JobSignature {
 	return nil
 }
 
+func (x *JobSpec) GetGroupBy() []string {
+	if x != nil {
+		return x.GroupBy
+	}
+	return nil
+}
+
+func (x *JobSpec) GetSpreads() bool {
+	if x != nil {
+		return x.Spreads
+	}
+	return false
+}
+
+func (x *JobSpec) GetPassFiles() bool {
+	if x != nil {
+		return x.PassFiles
+	}
+	return false
+}
+
+func (x *JobSpec) GetComparedColumns() []string {
+	if x != nil {
+		return x.ComparedColumns
+	}
+	return nil
+}
+
 // JobSignature is what the later stages of a pipeline need to know about the function of a job.
 type JobSignature struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -7097,7 +7264,7 @@ type JobSignature struct {
 
 func (x *JobSignature) Reset() {
 	*x = JobSignature{}
-	mi := &file_farm_proto_msgTypes[60]
+	mi := &file_farm_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7109,7 +7276,7 @@ func (x *JobSignature) String() string {
 func (*JobSignature) ProtoMessage() {}
 
 func (x *JobSignature) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[60]
+	mi := &file_farm_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7122,7 +7289,7 @@ func (x *JobSignature) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobSignature.ProtoReflect.Descriptor instead.
 func (*JobSignature) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{60}
+	return file_farm_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *JobSignature) GetResults() []byte {
@@ -7160,7 +7327,7 @@ type Here struct {
 
 func (x *Here) Reset() {
 	*x = Here{}
-	mi := &file_farm_proto_msgTypes[61]
+	mi := &file_farm_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7172,7 +7339,7 @@ func (x *Here) String() string {
 func (*Here) ProtoMessage() {}
 
 func (x *Here) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[61]
+	mi := &file_farm_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7185,7 +7352,7 @@ func (x *Here) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Here.ProtoReflect.Descriptor instead.
 func (*Here) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{61}
+	return file_farm_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Here) GetFolder() *FileID {
@@ -7235,7 +7402,7 @@ type FileID struct {
 
 func (x *FileID) Reset() {
 	*x = FileID{}
-	mi := &file_farm_proto_msgTypes[62]
+	mi := &file_farm_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7247,7 +7414,7 @@ func (x *FileID) String() string {
 func (*FileID) ProtoMessage() {}
 
 func (x *FileID) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[62]
+	mi := &file_farm_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7260,7 +7427,7 @@ func (x *FileID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileID.ProtoReflect.Descriptor instead.
 func (*FileID) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{62}
+	return file_farm_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *FileID) GetPath() string {
@@ -7295,7 +7462,7 @@ type SealJob struct {
 
 func (x *SealJob) Reset() {
 	*x = SealJob{}
-	mi := &file_farm_proto_msgTypes[63]
+	mi := &file_farm_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7307,7 +7474,7 @@ func (x *SealJob) String() string {
 func (*SealJob) ProtoMessage() {}
 
 func (x *SealJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[63]
+	mi := &file_farm_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7320,7 +7487,7 @@ func (x *SealJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealJob.ProtoReflect.Descriptor instead.
 func (*SealJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{63}
+	return file_farm_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *SealJob) GetId() string {
@@ -7355,7 +7522,7 @@ type GetJob struct {
 
 func (x *GetJob) Reset() {
 	*x = GetJob{}
-	mi := &file_farm_proto_msgTypes[64]
+	mi := &file_farm_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7367,7 +7534,7 @@ func (x *GetJob) String() string {
 func (*GetJob) ProtoMessage() {}
 
 func (x *GetJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[64]
+	mi := &file_farm_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7380,7 +7547,7 @@ func (x *GetJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJob.ProtoReflect.Descriptor instead.
 func (*GetJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{64}
+	return file_farm_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *GetJob) GetId() string {
@@ -7423,7 +7590,7 @@ type LimitJob struct {
 
 func (x *LimitJob) Reset() {
 	*x = LimitJob{}
-	mi := &file_farm_proto_msgTypes[65]
+	mi := &file_farm_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7435,7 +7602,7 @@ func (x *LimitJob) String() string {
 func (*LimitJob) ProtoMessage() {}
 
 func (x *LimitJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[65]
+	mi := &file_farm_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7448,7 +7615,7 @@ func (x *LimitJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitJob.ProtoReflect.Descriptor instead.
 func (*LimitJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{65}
+	return file_farm_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *LimitJob) GetId() string {
@@ -7504,7 +7671,7 @@ type CancelJob struct {
 
 func (x *CancelJob) Reset() {
 	*x = CancelJob{}
-	mi := &file_farm_proto_msgTypes[66]
+	mi := &file_farm_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7516,7 +7683,7 @@ func (x *CancelJob) String() string {
 func (*CancelJob) ProtoMessage() {}
 
 func (x *CancelJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[66]
+	mi := &file_farm_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7529,7 +7696,7 @@ func (x *CancelJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJob.ProtoReflect.Descriptor instead.
 func (*CancelJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{66}
+	return file_farm_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *CancelJob) GetId() string {
@@ -7558,7 +7725,7 @@ type ListFailures struct {
 
 func (x *ListFailures) Reset() {
 	*x = ListFailures{}
-	mi := &file_farm_proto_msgTypes[67]
+	mi := &file_farm_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7570,7 +7737,7 @@ func (x *ListFailures) String() string {
 func (*ListFailures) ProtoMessage() {}
 
 func (x *ListFailures) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[67]
+	mi := &file_farm_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7583,7 +7750,7 @@ func (x *ListFailures) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailures.ProtoReflect.Descriptor instead.
 func (*ListFailures) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{67}
+	return file_farm_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ListFailures) GetJob() string {
@@ -7608,18 +7775,21 @@ type RetryJob struct {
 	Round  uint64                 `protobuf:"varint,2,opt,name=round,proto3" json:"round,omitempty"`
 	Resume bool                   `protobuf:"varint,320,opt,name=resume,proto3" json:"resume,omitempty"` // a cancelled job that lacks the end of its input accepts tasks again; otherwise it is refused
 	// If not 0, the retried tasks ask for this instead of what they asked for before.
-	Cpus          uint32 `protobuf:"varint,460,opt,name=cpus,proto3" json:"cpus,omitempty"`
-	Memory        int64  `protobuf:"varint,461,opt,name=memory,proto3" json:"memory,omitempty"`
-	Timeout       int64  `protobuf:"varint,800,opt,name=timeout,proto3" json:"timeout,omitempty"`                                  // if not 0, the timeout of the retried tasks
-	LeastTimeout  int64  `protobuf:"varint,1160,opt,name=least_timeout,json=leastTimeout,proto3" json:"least_timeout,omitempty"`   // tasks with a lower timeout get this one
-	FoldAnyOrder  bool   `protobuf:"varint,1161,opt,name=fold_any_order,json=foldAnyOrder,proto3" json:"fold_any_order,omitempty"` // a fold that cannot start over may take the new results after later ones
+	Cpus         uint32 `protobuf:"varint,460,opt,name=cpus,proto3" json:"cpus,omitempty"`
+	Memory       int64  `protobuf:"varint,461,opt,name=memory,proto3" json:"memory,omitempty"`
+	Timeout      int64  `protobuf:"varint,800,opt,name=timeout,proto3" json:"timeout,omitempty"`                                  // if not 0, the timeout of the retried tasks
+	LeastTimeout int64  `protobuf:"varint,1160,opt,name=least_timeout,json=leastTimeout,proto3" json:"least_timeout,omitempty"`   // tasks with a lower timeout get this one
+	FoldAnyOrder bool   `protobuf:"varint,1161,opt,name=fold_any_order,json=foldAnyOrder,proto3" json:"fold_any_order,omitempty"` // a fold that cannot start over may take the new results after later ones
+	// Leave the job itself as it is, and retry only what the later stages of its pipeline have skipped. round has no meaning.
+	OnlyLater     bool `protobuf:"varint,2540,opt,name=only_later,json=onlyLater,proto3" json:"only_later,omitempty"`
+	OnlySkipped   bool `protobuf:"varint,2541,opt,name=only_skipped,json=onlySkipped,proto3" json:"only_skipped,omitempty"` // retry only the skipped inputs, unless the job is cancelled
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RetryJob) Reset() {
 	*x = RetryJob{}
-	mi := &file_farm_proto_msgTypes[68]
+	mi := &file_farm_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7631,7 +7801,7 @@ func (x *RetryJob) String() string {
 func (*RetryJob) ProtoMessage() {}
 
 func (x *RetryJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[68]
+	mi := &file_farm_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7644,7 +7814,7 @@ func (x *RetryJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJob.ProtoReflect.Descriptor instead.
 func (*RetryJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{68}
+	return file_farm_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *RetryJob) GetId() string {
@@ -7703,6 +7873,20 @@ func (x *RetryJob) GetFoldAnyOrder() bool {
 	return false
 }
 
+func (x *RetryJob) GetOnlyLater() bool {
+	if x != nil {
+		return x.OnlyLater
+	}
+	return false
+}
+
+func (x *RetryJob) GetOnlySkipped() bool {
+	if x != nil {
+		return x.OnlySkipped
+	}
+	return false
+}
+
 // JobLimits has limits of the inputs of a job. A field that is 0 is not set.
 type JobLimits struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -7715,7 +7899,7 @@ type JobLimits struct {
 
 func (x *JobLimits) Reset() {
 	*x = JobLimits{}
-	mi := &file_farm_proto_msgTypes[69]
+	mi := &file_farm_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7727,7 +7911,7 @@ func (x *JobLimits) String() string {
 func (*JobLimits) ProtoMessage() {}
 
 func (x *JobLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[69]
+	mi := &file_farm_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7740,7 +7924,7 @@ func (x *JobLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobLimits.ProtoReflect.Descriptor instead.
 func (*JobLimits) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{69}
+	return file_farm_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *JobLimits) GetTimeout() int64 {
@@ -7776,7 +7960,7 @@ type Receipt struct {
 
 func (x *Receipt) Reset() {
 	*x = Receipt{}
-	mi := &file_farm_proto_msgTypes[70]
+	mi := &file_farm_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7788,7 +7972,7 @@ func (x *Receipt) String() string {
 func (*Receipt) ProtoMessage() {}
 
 func (x *Receipt) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[70]
+	mi := &file_farm_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7801,7 +7985,7 @@ func (x *Receipt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Receipt.ProtoReflect.Descriptor instead.
 func (*Receipt) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{70}
+	return file_farm_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Receipt) GetKey() string {
@@ -7830,7 +8014,7 @@ type ListJobs struct {
 
 func (x *ListJobs) Reset() {
 	*x = ListJobs{}
-	mi := &file_farm_proto_msgTypes[71]
+	mi := &file_farm_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7842,7 +8026,7 @@ func (x *ListJobs) String() string {
 func (*ListJobs) ProtoMessage() {}
 
 func (x *ListJobs) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[71]
+	mi := &file_farm_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7855,7 +8039,7 @@ func (x *ListJobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobs.ProtoReflect.Descriptor instead.
 func (*ListJobs) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{71}
+	return file_farm_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ListJobs) GetState() string {
@@ -7889,7 +8073,7 @@ type GetStatus struct {
 
 func (x *GetStatus) Reset() {
 	*x = GetStatus{}
-	mi := &file_farm_proto_msgTypes[72]
+	mi := &file_farm_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7901,7 +8085,7 @@ func (x *GetStatus) String() string {
 func (*GetStatus) ProtoMessage() {}
 
 func (x *GetStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[72]
+	mi := &file_farm_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7914,7 +8098,7 @@ func (x *GetStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatus.ProtoReflect.Descriptor instead.
 func (*GetStatus) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{72}
+	return file_farm_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *GetStatus) GetOwn() bool {
@@ -7942,7 +8126,7 @@ type DrainWorker struct {
 
 func (x *DrainWorker) Reset() {
 	*x = DrainWorker{}
-	mi := &file_farm_proto_msgTypes[73]
+	mi := &file_farm_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7954,7 +8138,7 @@ func (x *DrainWorker) String() string {
 func (*DrainWorker) ProtoMessage() {}
 
 func (x *DrainWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[73]
+	mi := &file_farm_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7967,7 +8151,7 @@ func (x *DrainWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWorker.ProtoReflect.Descriptor instead.
 func (*DrainWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{73}
+	return file_farm_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *DrainWorker) GetWorker() string {
@@ -7995,7 +8179,7 @@ type StopWorker struct {
 
 func (x *StopWorker) Reset() {
 	*x = StopWorker{}
-	mi := &file_farm_proto_msgTypes[74]
+	mi := &file_farm_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8007,7 +8191,7 @@ func (x *StopWorker) String() string {
 func (*StopWorker) ProtoMessage() {}
 
 func (x *StopWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[74]
+	mi := &file_farm_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8020,7 +8204,7 @@ func (x *StopWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopWorker.ProtoReflect.Descriptor instead.
 func (*StopWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{74}
+	return file_farm_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *StopWorker) GetWorker() string {
@@ -8125,20 +8309,21 @@ type Task struct {
 	DuplicateSubtasks map[string]string `protobuf:"bytes,1100,rep,name=duplicate_subtasks,json=duplicateSubtasks,proto3" json:"duplicate_subtasks,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Took              int64             `protobuf:"varint,528,opt,name=took,proto3" json:"took,omitempty"` // time on its worker, for a task of a map; 0 if it is not known
 	// If the task has failed, and its output is cut: the last bytes of that output.
-	StdoutEnd     []byte       `protobuf:"bytes,800,opt,name=stdout_end,json=stdoutEnd,proto3" json:"stdout_end,omitempty"`
-	StderrEnd     []byte       `protobuf:"bytes,801,opt,name=stderr_end,json=stderrEnd,proto3" json:"stderr_end,omitempty"`
-	ReusedFrom    string       `protobuf:"bytes,940,opt,name=reused_from,json=reusedFrom,proto3" json:"reused_from,omitempty"` // task that has computed the result, if that is another one
-	Named         []*NamedFile `protobuf:"bytes,1180,rep,name=named,proto3" json:"named,omitempty"`                            // as in Work; only together with inputs
-	Left          *LeftFiles   `protobuf:"bytes,1181,opt,name=left,proto3" json:"left,omitempty"`                              // as in Outcome
-	Superseded    bool         `protobuf:"varint,1182,opt,name=superseded,proto3" json:"superseded,omitempty"`                 // only together with inputs, and with Work.purpose: a later task with the same work has ended the reuse of its result
-	Slow          []*SlowStep  `protobuf:"bytes,1800,rep,name=slow,proto3" json:"slow,omitempty"`                              // of the last attempt
+	StdoutEnd     []byte         `protobuf:"bytes,800,opt,name=stdout_end,json=stdoutEnd,proto3" json:"stdout_end,omitempty"`
+	StderrEnd     []byte         `protobuf:"bytes,801,opt,name=stderr_end,json=stderrEnd,proto3" json:"stderr_end,omitempty"`
+	ReusedFrom    string         `protobuf:"bytes,940,opt,name=reused_from,json=reusedFrom,proto3" json:"reused_from,omitempty"` // task that has computed the result, if that is another one
+	Named         []*NamedFile   `protobuf:"bytes,1180,rep,name=named,proto3" json:"named,omitempty"`                            // as in Work; only together with inputs
+	Left          *LeftFiles     `protobuf:"bytes,1181,opt,name=left,proto3" json:"left,omitempty"`                              // as in Outcome
+	Superseded    bool           `protobuf:"varint,1182,opt,name=superseded,proto3" json:"superseded,omitempty"`                 // only together with inputs, and with Work.purpose: a later task with the same work has ended the reuse of its result
+	Slow          []*SlowStep    `protobuf:"bytes,1800,rep,name=slow,proto3" json:"slow,omitempty"`                              // of the last attempt
+	Passed        []*PassedFiles `protobuf:"bytes,2540,rep,name=passed,proto3" json:"passed,omitempty"`                          // as in Complete
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Task) Reset() {
 	*x = Task{}
-	mi := &file_farm_proto_msgTypes[75]
+	mi := &file_farm_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8150,7 +8335,7 @@ func (x *Task) String() string {
 func (*Task) ProtoMessage() {}
 
 func (x *Task) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[75]
+	mi := &file_farm_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8163,7 +8348,7 @@ func (x *Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Task.ProtoReflect.Descriptor instead.
 func (*Task) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{75}
+	return file_farm_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Task) GetId() string {
@@ -8768,6 +8953,13 @@ func (x *Task) GetSlow() []*SlowStep {
 	return nil
 }
 
+func (x *Task) GetPassed() []*PassedFiles {
+	if x != nil {
+		return x.Passed
+	}
+	return nil
+}
+
 // AttemptLog is the output of one attempt.
 type AttemptLog struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -8782,7 +8974,7 @@ type AttemptLog struct {
 
 func (x *AttemptLog) Reset() {
 	*x = AttemptLog{}
-	mi := &file_farm_proto_msgTypes[76]
+	mi := &file_farm_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8794,7 +8986,7 @@ func (x *AttemptLog) String() string {
 func (*AttemptLog) ProtoMessage() {}
 
 func (x *AttemptLog) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[76]
+	mi := &file_farm_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8807,7 +8999,7 @@ func (x *AttemptLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptLog.ProtoReflect.Descriptor instead.
 func (*AttemptLog) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{76}
+	return file_farm_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *AttemptLog) GetAttempt() uint32 {
@@ -8865,7 +9057,7 @@ type TaskError struct {
 
 func (x *TaskError) Reset() {
 	*x = TaskError{}
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8877,7 +9069,7 @@ func (x *TaskError) String() string {
 func (*TaskError) ProtoMessage() {}
 
 func (x *TaskError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8890,7 +9082,7 @@ func (x *TaskError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskError.ProtoReflect.Descriptor instead.
 func (*TaskError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{77}
+	return file_farm_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *TaskError) GetKind() string {
@@ -8956,14 +9148,19 @@ type Outcome struct {
 	StderrEnd      []byte        `protobuf:"bytes,801,opt,name=stderr_end,json=stderrEnd,proto3" json:"stderr_end,omitempty"`
 	DiscardedFiles uint64        `protobuf:"varint,802,opt,name=discarded_files,json=discardedFiles,proto3" json:"discarded_files,omitempty"` // number of the files of which discarded names one; 0 if it is unknown
 	Permanent      bool          `protobuf:"varint,2521,opt,name=permanent,proto3" json:"permanent,omitempty"`                                // the attempt has ended as PERMANENT. The leader sets it
-	Slow           []*SlowStep   `protobuf:"bytes,1800,rep,name=slow,proto3" json:"slow,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// For each feed of a stage: which of its files the run has changed. Runs that have treated their files alike have the same
+	// text. It is empty if the feed has no files, and "?" if the run itself has not treated the files of all products alike.
+	Treatment     []string    `protobuf:"bytes,2540,rep,name=treatment,proto3" json:"treatment,omitempty"`
+	ChangedFile   string      `protobuf:"bytes,2541,opt,name=changed_file,json=changedFile,proto3" json:"changed_file,omitempty"` // with treatment: a received file that the run has changed or removed
+	LostLink      string      `protobuf:"bytes,2542,opt,name=lost_link,json=lostLink,proto3" json:"lost_link,omitempty"`          // a created link that leads to no file in the folder, and is therefore not among the kept files
+	Slow          []*SlowStep `protobuf:"bytes,1800,rep,name=slow,proto3" json:"slow,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Outcome) Reset() {
 	*x = Outcome{}
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8975,7 +9172,7 @@ func (x *Outcome) String() string {
 func (*Outcome) ProtoMessage() {}
 
 func (x *Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8988,7 +9185,7 @@ func (x *Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
 func (*Outcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{78}
+	return file_farm_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Outcome) GetValue() []byte {
@@ -9180,6 +9377,27 @@ func (x *Outcome) GetPermanent() bool {
 	return false
 }
 
+func (x *Outcome) GetTreatment() []string {
+	if x != nil {
+		return x.Treatment
+	}
+	return nil
+}
+
+func (x *Outcome) GetChangedFile() string {
+	if x != nil {
+		return x.ChangedFile
+	}
+	return ""
+}
+
+func (x *Outcome) GetLostLink() string {
+	if x != nil {
+		return x.LostLink
+	}
+	return ""
+}
+
 func (x *Outcome) GetSlow() []*SlowStep {
 	if x != nil {
 		return x.Slow
@@ -9200,7 +9418,7 @@ type SlowStep struct {
 
 func (x *SlowStep) Reset() {
 	*x = SlowStep{}
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9212,7 +9430,7 @@ func (x *SlowStep) String() string {
 func (*SlowStep) ProtoMessage() {}
 
 func (x *SlowStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9225,7 +9443,7 @@ func (x *SlowStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlowStep.ProtoReflect.Descriptor instead.
 func (*SlowStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{79}
+	return file_farm_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *SlowStep) GetNamespace() string {
@@ -9267,7 +9485,7 @@ type InputError struct {
 
 func (x *InputError) Reset() {
 	*x = InputError{}
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9279,7 +9497,7 @@ func (x *InputError) String() string {
 func (*InputError) ProtoMessage() {}
 
 func (x *InputError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9292,7 +9510,7 @@ func (x *InputError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputError.ProtoReflect.Descriptor instead.
 func (*InputError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{80}
+	return file_farm_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *InputError) GetIndex() uint32 {
@@ -9320,7 +9538,7 @@ type FailureList struct {
 
 func (x *FailureList) Reset() {
 	*x = FailureList{}
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9332,7 +9550,7 @@ func (x *FailureList) String() string {
 func (*FailureList) ProtoMessage() {}
 
 func (x *FailureList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9345,7 +9563,7 @@ func (x *FailureList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureList.ProtoReflect.Descriptor instead.
 func (*FailureList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{81}
+	return file_farm_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *FailureList) GetFailures() []*Failure {
@@ -9383,7 +9601,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9395,7 +9613,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9408,7 +9626,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{82}
+	return file_farm_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *Failure) GetTask() string {
@@ -9469,7 +9687,7 @@ type TaskList struct {
 
 func (x *TaskList) Reset() {
 	*x = TaskList{}
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9481,7 +9699,7 @@ func (x *TaskList) String() string {
 func (*TaskList) ProtoMessage() {}
 
 func (x *TaskList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9494,7 +9712,7 @@ func (x *TaskList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskList.ProtoReflect.Descriptor instead.
 func (*TaskList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{83}
+	return file_farm_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *TaskList) GetTasks() []*Task {
@@ -9550,7 +9768,7 @@ type InputRange struct {
 
 func (x *InputRange) Reset() {
 	*x = InputRange{}
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9562,7 +9780,7 @@ func (x *InputRange) String() string {
 func (*InputRange) ProtoMessage() {}
 
 func (x *InputRange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9575,7 +9793,7 @@ func (x *InputRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputRange.ProtoReflect.Descriptor instead.
 func (*InputRange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{84}
+	return file_farm_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *InputRange) GetFirst() uint64 {
@@ -9615,7 +9833,7 @@ type SearchTasks struct {
 
 func (x *SearchTasks) Reset() {
 	*x = SearchTasks{}
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9627,7 +9845,7 @@ func (x *SearchTasks) String() string {
 func (*SearchTasks) ProtoMessage() {}
 
 func (x *SearchTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9640,7 +9858,7 @@ func (x *SearchTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchTasks.ProtoReflect.Descriptor instead.
 func (*SearchTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{85}
+	return file_farm_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *SearchTasks) GetList() *ListTasks {
@@ -9731,7 +9949,7 @@ type GetActivity struct {
 
 func (x *GetActivity) Reset() {
 	*x = GetActivity{}
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9743,7 +9961,7 @@ func (x *GetActivity) String() string {
 func (*GetActivity) ProtoMessage() {}
 
 func (x *GetActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9756,7 +9974,7 @@ func (x *GetActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetActivity.ProtoReflect.Descriptor instead.
 func (*GetActivity) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{86}
+	return file_farm_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *GetActivity) GetNamespace() string {
@@ -9791,7 +10009,7 @@ type Activity struct {
 
 func (x *Activity) Reset() {
 	*x = Activity{}
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9803,7 +10021,7 @@ func (x *Activity) String() string {
 func (*Activity) ProtoMessage() {}
 
 func (x *Activity) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9816,7 +10034,7 @@ func (x *Activity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Activity.ProtoReflect.Descriptor instead.
 func (*Activity) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{87}
+	return file_farm_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *Activity) GetDeployment() string {
@@ -9892,7 +10110,7 @@ type CountCalls struct {
 
 func (x *CountCalls) Reset() {
 	*x = CountCalls{}
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9904,7 +10122,7 @@ func (x *CountCalls) String() string {
 func (*CountCalls) ProtoMessage() {}
 
 func (x *CountCalls) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9917,7 +10135,7 @@ func (x *CountCalls) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountCalls.ProtoReflect.Descriptor instead.
 func (*CountCalls) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{88}
+	return file_farm_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *CountCalls) GetPattern() string {
@@ -9937,7 +10155,7 @@ type CallCounts struct {
 
 func (x *CallCounts) Reset() {
 	*x = CallCounts{}
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9949,7 +10167,7 @@ func (x *CallCounts) String() string {
 func (*CallCounts) ProtoMessage() {}
 
 func (x *CallCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9962,7 +10180,7 @@ func (x *CallCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallCounts.ProtoReflect.Descriptor instead.
 func (*CallCounts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{89}
+	return file_farm_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *CallCounts) GetMethods() []*MethodCounts {
@@ -9993,7 +10211,7 @@ type MethodCounts struct {
 
 func (x *MethodCounts) Reset() {
 	*x = MethodCounts{}
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10005,7 +10223,7 @@ func (x *MethodCounts) String() string {
 func (*MethodCounts) ProtoMessage() {}
 
 func (x *MethodCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10018,7 +10236,7 @@ func (x *MethodCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MethodCounts.ProtoReflect.Descriptor instead.
 func (*MethodCounts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{90}
+	return file_farm_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *MethodCounts) GetMethod() string {
@@ -10071,7 +10289,7 @@ type GetOverview struct {
 
 func (x *GetOverview) Reset() {
 	*x = GetOverview{}
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10083,7 +10301,7 @@ func (x *GetOverview) String() string {
 func (*GetOverview) ProtoMessage() {}
 
 func (x *GetOverview) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10096,7 +10314,7 @@ func (x *GetOverview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOverview.ProtoReflect.Descriptor instead.
 func (*GetOverview) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{91}
+	return file_farm_proto_rawDescGZIP(), []int{93}
 }
 
 type Overview struct {
@@ -10126,7 +10344,7 @@ type Overview struct {
 
 func (x *Overview) Reset() {
 	*x = Overview{}
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10138,7 +10356,7 @@ func (x *Overview) String() string {
 func (*Overview) ProtoMessage() {}
 
 func (x *Overview) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10151,7 +10369,7 @@ func (x *Overview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Overview.ProtoReflect.Descriptor instead.
 func (*Overview) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{92}
+	return file_farm_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *Overview) GetTime() int64 {
@@ -10301,7 +10519,7 @@ type QueueActivity struct {
 
 func (x *QueueActivity) Reset() {
 	*x = QueueActivity{}
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10313,7 +10531,7 @@ func (x *QueueActivity) String() string {
 func (*QueueActivity) ProtoMessage() {}
 
 func (x *QueueActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10326,7 +10544,7 @@ func (x *QueueActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueActivity.ProtoReflect.Descriptor instead.
 func (*QueueActivity) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{93}
+	return file_farm_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *QueueActivity) GetName() string {
@@ -10434,7 +10652,7 @@ type FailureGroup struct {
 
 func (x *FailureGroup) Reset() {
 	*x = FailureGroup{}
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10446,7 +10664,7 @@ func (x *FailureGroup) String() string {
 func (*FailureGroup) ProtoMessage() {}
 
 func (x *FailureGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10459,7 +10677,7 @@ func (x *FailureGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureGroup.ProtoReflect.Descriptor instead.
 func (*FailureGroup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{94}
+	return file_farm_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *FailureGroup) GetCause() string {
@@ -10521,7 +10739,7 @@ type WaitingGroup struct {
 
 func (x *WaitingGroup) Reset() {
 	*x = WaitingGroup{}
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10533,7 +10751,7 @@ func (x *WaitingGroup) String() string {
 func (*WaitingGroup) ProtoMessage() {}
 
 func (x *WaitingGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10546,7 +10764,7 @@ func (x *WaitingGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitingGroup.ProtoReflect.Descriptor instead.
 func (*WaitingGroup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{95}
+	return file_farm_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *WaitingGroup) GetReason() string {
@@ -10627,7 +10845,7 @@ type ListAttempts struct {
 
 func (x *ListAttempts) Reset() {
 	*x = ListAttempts{}
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10639,7 +10857,7 @@ func (x *ListAttempts) String() string {
 func (*ListAttempts) ProtoMessage() {}
 
 func (x *ListAttempts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10652,7 +10870,7 @@ func (x *ListAttempts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttempts.ProtoReflect.Descriptor instead.
 func (*ListAttempts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{96}
+	return file_farm_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *ListAttempts) GetTask() string {
@@ -10709,7 +10927,7 @@ type AttemptSpans struct {
 
 func (x *AttemptSpans) Reset() {
 	*x = AttemptSpans{}
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10721,7 +10939,7 @@ func (x *AttemptSpans) String() string {
 func (*AttemptSpans) ProtoMessage() {}
 
 func (x *AttemptSpans) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10734,7 +10952,7 @@ func (x *AttemptSpans) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptSpans.ProtoReflect.Descriptor instead.
 func (*AttemptSpans) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{97}
+	return file_farm_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *AttemptSpans) GetSpans() []*AttemptSpan {
@@ -10786,7 +11004,7 @@ type AttemptSpan struct {
 
 func (x *AttemptSpan) Reset() {
 	*x = AttemptSpan{}
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10798,7 +11016,7 @@ func (x *AttemptSpan) String() string {
 func (*AttemptSpan) ProtoMessage() {}
 
 func (x *AttemptSpan) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10811,7 +11029,7 @@ func (x *AttemptSpan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptSpan.ProtoReflect.Descriptor instead.
 func (*AttemptSpan) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{98}
+	return file_farm_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *AttemptSpan) GetTask() string {
@@ -10914,7 +11132,7 @@ type GetWork struct {
 
 func (x *GetWork) Reset() {
 	*x = GetWork{}
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10926,7 +11144,7 @@ func (x *GetWork) String() string {
 func (*GetWork) ProtoMessage() {}
 
 func (x *GetWork) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10939,7 +11157,7 @@ func (x *GetWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetWork.ProtoReflect.Descriptor instead.
 func (*GetWork) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{99}
+	return file_farm_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *GetWork) GetTask() string {
@@ -10961,7 +11179,7 @@ type TaskWork struct {
 
 func (x *TaskWork) Reset() {
 	*x = TaskWork{}
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10973,7 +11191,7 @@ func (x *TaskWork) String() string {
 func (*TaskWork) ProtoMessage() {}
 
 func (x *TaskWork) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10986,7 +11204,7 @@ func (x *TaskWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskWork.ProtoReflect.Descriptor instead.
 func (*TaskWork) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{100}
+	return file_farm_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *TaskWork) GetKind() string {
@@ -11026,7 +11244,7 @@ type ListChanges struct {
 
 func (x *ListChanges) Reset() {
 	*x = ListChanges{}
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11038,7 +11256,7 @@ func (x *ListChanges) String() string {
 func (*ListChanges) ProtoMessage() {}
 
 func (x *ListChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11051,7 +11269,7 @@ func (x *ListChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChanges.ProtoReflect.Descriptor instead.
 func (*ListChanges) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{101}
+	return file_farm_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *ListChanges) GetNamespace() string {
@@ -11070,7 +11288,7 @@ type ChangeList struct {
 
 func (x *ChangeList) Reset() {
 	*x = ChangeList{}
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11082,7 +11300,7 @@ func (x *ChangeList) String() string {
 func (*ChangeList) ProtoMessage() {}
 
 func (x *ChangeList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11095,7 +11313,7 @@ func (x *ChangeList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeList.ProtoReflect.Descriptor instead.
 func (*ChangeList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{102}
+	return file_farm_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *ChangeList) GetVersions() []*VersionChanges {
@@ -11117,7 +11335,7 @@ type VersionChanges struct {
 
 func (x *VersionChanges) Reset() {
 	*x = VersionChanges{}
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11129,7 +11347,7 @@ func (x *VersionChanges) String() string {
 func (*VersionChanges) ProtoMessage() {}
 
 func (x *VersionChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11142,7 +11360,7 @@ func (x *VersionChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionChanges.ProtoReflect.Descriptor instead.
 func (*VersionChanges) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{103}
+	return file_farm_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *VersionChanges) GetVersion() uint64 {
@@ -11184,7 +11402,7 @@ type ItemChange struct {
 
 func (x *ItemChange) Reset() {
 	*x = ItemChange{}
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11196,7 +11414,7 @@ func (x *ItemChange) String() string {
 func (*ItemChange) ProtoMessage() {}
 
 func (x *ItemChange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11209,7 +11427,7 @@ func (x *ItemChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ItemChange.ProtoReflect.Descriptor instead.
 func (*ItemChange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{104}
+	return file_farm_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *ItemChange) GetName() string {
@@ -11252,7 +11470,7 @@ type ListMapTasks struct {
 
 func (x *ListMapTasks) Reset() {
 	*x = ListMapTasks{}
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11264,7 +11482,7 @@ func (x *ListMapTasks) String() string {
 func (*ListMapTasks) ProtoMessage() {}
 
 func (x *ListMapTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11277,7 +11495,7 @@ func (x *ListMapTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMapTasks.ProtoReflect.Descriptor instead.
 func (*ListMapTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{105}
+	return file_farm_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *ListMapTasks) GetJob() string {
@@ -11341,7 +11559,7 @@ type Variable struct {
 
 func (x *Variable) Reset() {
 	*x = Variable{}
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11353,7 +11571,7 @@ func (x *Variable) String() string {
 func (*Variable) ProtoMessage() {}
 
 func (x *Variable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11366,7 +11584,7 @@ func (x *Variable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Variable.ProtoReflect.Descriptor instead.
 func (*Variable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{106}
+	return file_farm_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *Variable) GetJson() []byte {
@@ -11437,7 +11655,7 @@ type NamespaceList struct {
 
 func (x *NamespaceList) Reset() {
 	*x = NamespaceList{}
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11449,7 +11667,7 @@ func (x *NamespaceList) String() string {
 func (*NamespaceList) ProtoMessage() {}
 
 func (x *NamespaceList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11462,7 +11680,7 @@ func (x *NamespaceList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceList.ProtoReflect.Descriptor instead.
 func (*NamespaceList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{107}
+	return file_farm_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *NamespaceList) GetNamespaces() []*Namespace {
@@ -11516,7 +11734,7 @@ type Namespace struct {
 
 func (x *Namespace) Reset() {
 	*x = Namespace{}
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11528,7 +11746,7 @@ func (x *Namespace) String() string {
 func (*Namespace) ProtoMessage() {}
 
 func (x *Namespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11541,7 +11759,7 @@ func (x *Namespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Namespace.ProtoReflect.Descriptor instead.
 func (*Namespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{108}
+	return file_farm_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *Namespace) GetName() string {
@@ -11662,7 +11880,7 @@ type History struct {
 
 func (x *History) Reset() {
 	*x = History{}
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11674,7 +11892,7 @@ func (x *History) String() string {
 func (*History) ProtoMessage() {}
 
 func (x *History) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11687,7 +11905,7 @@ func (x *History) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use History.ProtoReflect.Descriptor instead.
 func (*History) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{109}
+	return file_farm_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *History) GetVersions() []*Version {
@@ -11732,7 +11950,7 @@ type Version struct {
 
 func (x *Version) Reset() {
 	*x = Version{}
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11744,7 +11962,7 @@ func (x *Version) String() string {
 func (*Version) ProtoMessage() {}
 
 func (x *Version) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11757,7 +11975,7 @@ func (x *Version) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Version.ProtoReflect.Descriptor instead.
 func (*Version) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{110}
+	return file_farm_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *Version) GetNumber() uint64 {
@@ -11818,7 +12036,7 @@ type ListMessages struct {
 
 func (x *ListMessages) Reset() {
 	*x = ListMessages{}
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11830,7 +12048,7 @@ func (x *ListMessages) String() string {
 func (*ListMessages) ProtoMessage() {}
 
 func (x *ListMessages) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11843,7 +12061,7 @@ func (x *ListMessages) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMessages.ProtoReflect.Descriptor instead.
 func (*ListMessages) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{111}
+	return file_farm_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *ListMessages) GetOrigins() []string {
@@ -11905,7 +12123,7 @@ type MessageList struct {
 
 func (x *MessageList) Reset() {
 	*x = MessageList{}
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11917,7 +12135,7 @@ func (x *MessageList) String() string {
 func (*MessageList) ProtoMessage() {}
 
 func (x *MessageList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11930,7 +12148,7 @@ func (x *MessageList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MessageList.ProtoReflect.Descriptor instead.
 func (*MessageList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{112}
+	return file_farm_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *MessageList) GetDue() uint64 {
@@ -12015,7 +12233,7 @@ type VariableInfo struct {
 
 func (x *VariableInfo) Reset() {
 	*x = VariableInfo{}
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12027,7 +12245,7 @@ func (x *VariableInfo) String() string {
 func (*VariableInfo) ProtoMessage() {}
 
 func (x *VariableInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12040,7 +12258,7 @@ func (x *VariableInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableInfo.ProtoReflect.Descriptor instead.
 func (*VariableInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{113}
+	return file_farm_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *VariableInfo) GetName() string {
@@ -12082,7 +12300,7 @@ type Declaration struct {
 
 func (x *Declaration) Reset() {
 	*x = Declaration{}
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12094,7 +12312,7 @@ func (x *Declaration) String() string {
 func (*Declaration) ProtoMessage() {}
 
 func (x *Declaration) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12107,7 +12325,7 @@ func (x *Declaration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Declaration.ProtoReflect.Descriptor instead.
 func (*Declaration) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{114}
+	return file_farm_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *Declaration) GetName() string {
@@ -12199,14 +12417,15 @@ type Job struct {
 	// Only with GetJob.inspect, and in the answer to RetryJob: all jobs of its pipeline that the caller can see, including this one.
 	// Each comes after its earlier jobs, and has no stages itself. Empty if the job is in no pipeline.
 	Stages        []*Job        `protobuf:"bytes,2467,rep,name=stages,proto3" json:"stages,omitempty"`
-	Signature     *JobSignature `protobuf:"bytes,2470,opt,name=signature,proto3" json:"signature,omitempty"` // as in JobSpec; only in the answer to GetJob without inspect
+	Signature     *JobSignature `protobuf:"bytes,2470,opt,name=signature,proto3" json:"signature,omitempty"`            // as in JobSpec; only in the answer to GetJob without inspect
+	GroupBy       []string      `protobuf:"bytes,2540,rep,name=group_by,json=groupBy,proto3" json:"group_by,omitempty"` // as in JobSpec; only with spec, or in the answer to GetJob
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12218,7 +12437,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12231,7 +12450,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{115}
+	return file_farm_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *Job) GetId() string {
@@ -12654,6 +12873,13 @@ func (x *Job) GetSignature() *JobSignature {
 	return nil
 }
 
+func (x *Job) GetGroupBy() []string {
+	if x != nil {
+		return x.GroupBy
+	}
+	return nil
+}
+
 // JobWorker is what one worker has done for a job.
 type JobWorker struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -12668,7 +12894,7 @@ type JobWorker struct {
 
 func (x *JobWorker) Reset() {
 	*x = JobWorker{}
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12680,7 +12906,7 @@ func (x *JobWorker) String() string {
 func (*JobWorker) ProtoMessage() {}
 
 func (x *JobWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12693,7 +12919,7 @@ func (x *JobWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobWorker.ProtoReflect.Descriptor instead.
 func (*JobWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{116}
+	return file_farm_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *JobWorker) GetId() string {
@@ -12752,7 +12978,7 @@ type Straggler struct {
 
 func (x *Straggler) Reset() {
 	*x = Straggler{}
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12764,7 +12990,7 @@ func (x *Straggler) String() string {
 func (*Straggler) ProtoMessage() {}
 
 func (x *Straggler) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12777,7 +13003,7 @@ func (x *Straggler) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Straggler.ProtoReflect.Descriptor instead.
 func (*Straggler) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{117}
+	return file_farm_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *Straggler) GetJob() string {
@@ -12881,7 +13107,7 @@ type JobWait struct {
 
 func (x *JobWait) Reset() {
 	*x = JobWait{}
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12893,7 +13119,7 @@ func (x *JobWait) String() string {
 func (*JobWait) ProtoMessage() {}
 
 func (x *JobWait) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12906,7 +13132,7 @@ func (x *JobWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobWait.ProtoReflect.Descriptor instead.
 func (*JobWait) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{118}
+	return file_farm_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *JobWait) GetCause() string {
@@ -12975,7 +13201,7 @@ type RemoveJob struct {
 
 func (x *RemoveJob) Reset() {
 	*x = RemoveJob{}
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12987,7 +13213,7 @@ func (x *RemoveJob) String() string {
 func (*RemoveJob) ProtoMessage() {}
 
 func (x *RemoveJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13000,7 +13226,7 @@ func (x *RemoveJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveJob.ProtoReflect.Descriptor instead.
 func (*RemoveJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{119}
+	return file_farm_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *RemoveJob) GetId() string {
@@ -13020,7 +13246,7 @@ type JobList struct {
 
 func (x *JobList) Reset() {
 	*x = JobList{}
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13032,7 +13258,7 @@ func (x *JobList) String() string {
 func (*JobList) ProtoMessage() {}
 
 func (x *JobList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13045,7 +13271,7 @@ func (x *JobList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobList.ProtoReflect.Descriptor instead.
 func (*JobList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{120}
+	return file_farm_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *JobList) GetJobs() []*Job {
@@ -13092,7 +13318,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13104,7 +13330,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13117,7 +13343,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{121}
+	return file_farm_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *Status) GetLeader() string {
@@ -13280,7 +13506,7 @@ type Retention struct {
 
 func (x *Retention) Reset() {
 	*x = Retention{}
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13292,7 +13518,7 @@ func (x *Retention) String() string {
 func (*Retention) ProtoMessage() {}
 
 func (x *Retention) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13305,7 +13531,7 @@ func (x *Retention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retention.ProtoReflect.Descriptor instead.
 func (*Retention) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{122}
+	return file_farm_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *Retention) GetUsual() int64 {
@@ -13346,7 +13572,7 @@ type QueueRetention struct {
 
 func (x *QueueRetention) Reset() {
 	*x = QueueRetention{}
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13358,7 +13584,7 @@ func (x *QueueRetention) String() string {
 func (*QueueRetention) ProtoMessage() {}
 
 func (x *QueueRetention) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13371,7 +13597,7 @@ func (x *QueueRetention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueRetention.ProtoReflect.Descriptor instead.
 func (*QueueRetention) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{123}
+	return file_farm_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *QueueRetention) GetQueue() string {
@@ -13400,7 +13626,7 @@ type Cautions struct {
 
 func (x *Cautions) Reset() {
 	*x = Cautions{}
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13412,7 +13638,7 @@ func (x *Cautions) String() string {
 func (*Cautions) ProtoMessage() {}
 
 func (x *Cautions) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13425,7 +13651,7 @@ func (x *Cautions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cautions.ProtoReflect.Descriptor instead.
 func (*Cautions) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{124}
+	return file_farm_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *Cautions) GetCodes() []string {
@@ -13464,7 +13690,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13476,7 +13702,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13489,7 +13715,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{125}
+	return file_farm_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *Problem) GetKind() string {
@@ -13546,7 +13772,7 @@ type LimitUsage struct {
 
 func (x *LimitUsage) Reset() {
 	*x = LimitUsage{}
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13558,7 +13784,7 @@ func (x *LimitUsage) String() string {
 func (*LimitUsage) ProtoMessage() {}
 
 func (x *LimitUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13571,7 +13797,7 @@ func (x *LimitUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitUsage.ProtoReflect.Descriptor instead.
 func (*LimitUsage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{126}
+	return file_farm_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *LimitUsage) GetName() string {
@@ -13612,7 +13838,7 @@ type ConfirmBackup struct {
 
 func (x *ConfirmBackup) Reset() {
 	*x = ConfirmBackup{}
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13624,7 +13850,7 @@ func (x *ConfirmBackup) String() string {
 func (*ConfirmBackup) ProtoMessage() {}
 
 func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13637,7 +13863,7 @@ func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmBackup.ProtoReflect.Descriptor instead.
 func (*ConfirmBackup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{127}
+	return file_farm_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *ConfirmBackup) GetTaken() int64 {
@@ -13656,7 +13882,7 @@ type Unpause struct {
 
 func (x *Unpause) Reset() {
 	*x = Unpause{}
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13668,7 +13894,7 @@ func (x *Unpause) String() string {
 func (*Unpause) ProtoMessage() {}
 
 func (x *Unpause) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13681,7 +13907,7 @@ func (x *Unpause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Unpause.ProtoReflect.Descriptor instead.
 func (*Unpause) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{128}
+	return file_farm_proto_rawDescGZIP(), []int{130}
 }
 
 type NodeInfo struct {
@@ -13729,7 +13955,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13741,7 +13967,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13754,7 +13980,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{129}
+	return file_farm_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -14002,7 +14228,7 @@ type CopiesReport struct {
 
 func (x *CopiesReport) Reset() {
 	*x = CopiesReport{}
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14014,7 +14240,7 @@ func (x *CopiesReport) String() string {
 func (*CopiesReport) ProtoMessage() {}
 
 func (x *CopiesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14027,7 +14253,7 @@ func (x *CopiesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesReport.ProtoReflect.Descriptor instead.
 func (*CopiesReport) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{130}
+	return file_farm_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *CopiesReport) GetChecked() uint64 {
@@ -14079,7 +14305,7 @@ type StoreCopies struct {
 
 func (x *StoreCopies) Reset() {
 	*x = StoreCopies{}
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14091,7 +14317,7 @@ func (x *StoreCopies) String() string {
 func (*StoreCopies) ProtoMessage() {}
 
 func (x *StoreCopies) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14104,7 +14330,7 @@ func (x *StoreCopies) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreCopies.ProtoReflect.Descriptor instead.
 func (*StoreCopies) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{131}
+	return file_farm_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *StoreCopies) GetNode() string {
@@ -14157,7 +14383,7 @@ type CopiesStored struct {
 
 func (x *CopiesStored) Reset() {
 	*x = CopiesStored{}
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14169,7 +14395,7 @@ func (x *CopiesStored) String() string {
 func (*CopiesStored) ProtoMessage() {}
 
 func (x *CopiesStored) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14182,7 +14408,7 @@ func (x *CopiesStored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesStored.ProtoReflect.Descriptor instead.
 func (*CopiesStored) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{132}
+	return file_farm_proto_rawDescGZIP(), []int{134}
 }
 
 type FenceRequest struct {
@@ -14194,7 +14420,7 @@ type FenceRequest struct {
 
 func (x *FenceRequest) Reset() {
 	*x = FenceRequest{}
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14206,7 +14432,7 @@ func (x *FenceRequest) String() string {
 func (*FenceRequest) ProtoMessage() {}
 
 func (x *FenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14219,7 +14445,7 @@ func (x *FenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceRequest.ProtoReflect.Descriptor instead.
 func (*FenceRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{133}
+	return file_farm_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *FenceRequest) GetTicket() uint64 {
@@ -14238,7 +14464,7 @@ type FenceReply struct {
 
 func (x *FenceReply) Reset() {
 	*x = FenceReply{}
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14250,7 +14476,7 @@ func (x *FenceReply) String() string {
 func (*FenceReply) ProtoMessage() {}
 
 func (x *FenceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14263,7 +14489,7 @@ func (x *FenceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceReply.ProtoReflect.Descriptor instead.
 func (*FenceReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{134}
+	return file_farm_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *FenceReply) GetApplied() uint64 {
@@ -14281,7 +14507,7 @@ type TidyRequest struct {
 
 func (x *TidyRequest) Reset() {
 	*x = TidyRequest{}
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14293,7 +14519,7 @@ func (x *TidyRequest) String() string {
 func (*TidyRequest) ProtoMessage() {}
 
 func (x *TidyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14306,7 +14532,7 @@ func (x *TidyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TidyRequest.ProtoReflect.Descriptor instead.
 func (*TidyRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{135}
+	return file_farm_proto_rawDescGZIP(), []int{137}
 }
 
 type TidyReply struct {
@@ -14317,7 +14543,7 @@ type TidyReply struct {
 
 func (x *TidyReply) Reset() {
 	*x = TidyReply{}
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14329,7 +14555,7 @@ func (x *TidyReply) String() string {
 func (*TidyReply) ProtoMessage() {}
 
 func (x *TidyReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14342,7 +14568,7 @@ func (x *TidyReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TidyReply.ProtoReflect.Descriptor instead.
 func (*TidyReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{136}
+	return file_farm_proto_rawDescGZIP(), []int{138}
 }
 
 // Mark is a hash of the log up to an entry and of the scheduler's decisions about it. It is equal
@@ -14357,7 +14583,7 @@ type Mark struct {
 
 func (x *Mark) Reset() {
 	*x = Mark{}
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14369,7 +14595,7 @@ func (x *Mark) String() string {
 func (*Mark) ProtoMessage() {}
 
 func (x *Mark) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14382,7 +14608,7 @@ func (x *Mark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mark.ProtoReflect.Descriptor instead.
 func (*Mark) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{137}
+	return file_farm_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *Mark) GetIndex() uint64 {
@@ -14427,7 +14653,7 @@ type WorkerInfo struct {
 
 func (x *WorkerInfo) Reset() {
 	*x = WorkerInfo{}
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14439,7 +14665,7 @@ func (x *WorkerInfo) String() string {
 func (*WorkerInfo) ProtoMessage() {}
 
 func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14452,7 +14678,7 @@ func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerInfo.ProtoReflect.Descriptor instead.
 func (*WorkerInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{138}
+	return file_farm_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *WorkerInfo) GetId() string {
@@ -14588,7 +14814,7 @@ type SetAside struct {
 
 func (x *SetAside) Reset() {
 	*x = SetAside{}
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14600,7 +14826,7 @@ func (x *SetAside) String() string {
 func (*SetAside) ProtoMessage() {}
 
 func (x *SetAside) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14613,7 +14839,7 @@ func (x *SetAside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAside.ProtoReflect.Descriptor instead.
 func (*SetAside) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{139}
+	return file_farm_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *SetAside) GetWork() string {
@@ -14662,7 +14888,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14674,7 +14900,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14687,7 +14913,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{140}
+	return file_farm_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *WatchRequest) GetId() string {
@@ -14726,7 +14952,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14738,7 +14964,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14751,7 +14977,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{141}
+	return file_farm_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *Event) GetEvent() isEvent_Event {
@@ -14838,7 +15064,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14850,7 +15076,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14863,7 +15089,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{142}
+	return file_farm_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *Output) GetTask() string {
@@ -14914,7 +15140,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14926,7 +15152,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14939,7 +15165,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{143}
+	return file_farm_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *Progress) GetTask() string {
@@ -15003,7 +15229,7 @@ type FromWorker struct {
 
 func (x *FromWorker) Reset() {
 	*x = FromWorker{}
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15015,7 +15241,7 @@ func (x *FromWorker) String() string {
 func (*FromWorker) ProtoMessage() {}
 
 func (x *FromWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15028,7 +15254,7 @@ func (x *FromWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FromWorker.ProtoReflect.Descriptor instead.
 func (*FromWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{144}
+	return file_farm_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *FromWorker) GetHello() *Hello {
@@ -15155,7 +15381,7 @@ type WavePiece struct {
 
 func (x *WavePiece) Reset() {
 	*x = WavePiece{}
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15167,7 +15393,7 @@ func (x *WavePiece) String() string {
 func (*WavePiece) ProtoMessage() {}
 
 func (x *WavePiece) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15180,7 +15406,7 @@ func (x *WavePiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WavePiece.ProtoReflect.Descriptor instead.
 func (*WavePiece) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{145}
+	return file_farm_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *WavePiece) GetData() []byte {
@@ -15208,7 +15434,7 @@ type DraftName struct {
 
 func (x *DraftName) Reset() {
 	*x = DraftName{}
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15220,7 +15446,7 @@ func (x *DraftName) String() string {
 func (*DraftName) ProtoMessage() {}
 
 func (x *DraftName) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15233,7 +15459,7 @@ func (x *DraftName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DraftName.ProtoReflect.Descriptor instead.
 func (*DraftName) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{146}
+	return file_farm_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *DraftName) GetNamespace() string {
@@ -15271,7 +15497,7 @@ type CheckpointRequest struct {
 
 func (x *CheckpointRequest) Reset() {
 	*x = CheckpointRequest{}
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15283,7 +15509,7 @@ func (x *CheckpointRequest) String() string {
 func (*CheckpointRequest) ProtoMessage() {}
 
 func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15296,7 +15522,7 @@ func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{147}
+	return file_farm_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *CheckpointRequest) GetNumber() uint64 {
@@ -15377,7 +15603,7 @@ type CheckpointReply struct {
 
 func (x *CheckpointReply) Reset() {
 	*x = CheckpointReply{}
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15389,7 +15615,7 @@ func (x *CheckpointReply) String() string {
 func (*CheckpointReply) ProtoMessage() {}
 
 func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15402,7 +15628,7 @@ func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointReply.ProtoReflect.Descriptor instead.
 func (*CheckpointReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{148}
+	return file_farm_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *CheckpointReply) GetNumber() uint64 {
@@ -15459,7 +15685,7 @@ type Use struct {
 
 func (x *Use) Reset() {
 	*x = Use{}
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15471,7 +15697,7 @@ func (x *Use) String() string {
 func (*Use) ProtoMessage() {}
 
 func (x *Use) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15484,7 +15710,7 @@ func (x *Use) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Use.ProtoReflect.Descriptor instead.
 func (*Use) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{149}
+	return file_farm_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *Use) GetMillicpus() uint32 {
@@ -15520,7 +15746,7 @@ type SlotShortage struct {
 
 func (x *SlotShortage) Reset() {
 	*x = SlotShortage{}
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15532,7 +15758,7 @@ func (x *SlotShortage) String() string {
 func (*SlotShortage) ProtoMessage() {}
 
 func (x *SlotShortage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15545,7 +15771,7 @@ func (x *SlotShortage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotShortage.ProtoReflect.Descriptor instead.
 func (*SlotShortage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{150}
+	return file_farm_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *SlotShortage) GetDeployment() string {
@@ -15578,7 +15804,7 @@ type Slots struct {
 
 func (x *Slots) Reset() {
 	*x = Slots{}
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15590,7 +15816,7 @@ func (x *Slots) String() string {
 func (*Slots) ProtoMessage() {}
 
 func (x *Slots) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15603,7 +15829,7 @@ func (x *Slots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slots.ProtoReflect.Descriptor instead.
 func (*Slots) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{151}
+	return file_farm_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *Slots) GetSlots() uint32 {
@@ -15644,7 +15870,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15656,7 +15882,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15669,7 +15895,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{152}
+	return file_farm_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *Hello) GetWorker() string {
@@ -15803,7 +16029,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15815,7 +16041,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15828,7 +16054,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{153}
+	return file_farm_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *Resources) GetCpus() uint32 {
@@ -15863,7 +16089,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15875,7 +16101,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15888,7 +16114,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{154}
+	return file_farm_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *Usage) GetCpu() int64 {
@@ -15913,7 +16139,7 @@ type LocateRequest struct {
 
 func (x *LocateRequest) Reset() {
 	*x = LocateRequest{}
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15925,7 +16151,7 @@ func (x *LocateRequest) String() string {
 func (*LocateRequest) ProtoMessage() {}
 
 func (x *LocateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15938,7 +16164,7 @@ func (x *LocateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateRequest.ProtoReflect.Descriptor instead.
 func (*LocateRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{155}
+	return file_farm_proto_rawDescGZIP(), []int{157}
 }
 
 type Location struct {
@@ -15954,7 +16180,7 @@ type Location struct {
 
 func (x *Location) Reset() {
 	*x = Location{}
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15966,7 +16192,7 @@ func (x *Location) String() string {
 func (*Location) ProtoMessage() {}
 
 func (x *Location) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15979,7 +16205,7 @@ func (x *Location) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Location.ProtoReflect.Descriptor instead.
 func (*Location) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{156}
+	return file_farm_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *Location) GetCluster() string {
@@ -16027,7 +16253,7 @@ type Piece struct {
 
 func (x *Piece) Reset() {
 	*x = Piece{}
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16039,7 +16265,7 @@ func (x *Piece) String() string {
 func (*Piece) ProtoMessage() {}
 
 func (x *Piece) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16052,7 +16278,7 @@ func (x *Piece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Piece.ProtoReflect.Descriptor instead.
 func (*Piece) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{157}
+	return file_farm_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *Piece) GetData() []byte {
@@ -16076,7 +16302,7 @@ type AttemptRef struct {
 
 func (x *AttemptRef) Reset() {
 	*x = AttemptRef{}
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16088,7 +16314,7 @@ func (x *AttemptRef) String() string {
 func (*AttemptRef) ProtoMessage() {}
 
 func (x *AttemptRef) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16101,7 +16327,7 @@ func (x *AttemptRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptRef.ProtoReflect.Descriptor instead.
 func (*AttemptRef) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{158}
+	return file_farm_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *AttemptRef) GetTask() string {
@@ -16172,15 +16398,16 @@ type Complete struct {
 	Oversized bool `protobuf:"varint,1261,opt,name=oversized,proto3" json:"oversized,omitempty"`
 	// Only with StepPlace.falls_back: the code can wait or import namespaces, the attempt has saved a checkpoint, or its namespace
 	// has sent messages to itself after its removal in a sprint. No stretch can keep that.
-	Undraftable   bool   `protobuf:"varint,1262,opt,name=undraftable,proto3" json:"undraftable,omitempty"`
-	FoldedTo      uint64 `protobuf:"varint,1263,opt,name=folded_to,json=foldedTo,proto3" json:"folded_to,omitempty"` // position after the last result of Assign.further that the attempt has taken; 0 if it has taken none
+	Undraftable   bool           `protobuf:"varint,1262,opt,name=undraftable,proto3" json:"undraftable,omitempty"`
+	FoldedTo      uint64         `protobuf:"varint,1263,opt,name=folded_to,json=foldedTo,proto3" json:"folded_to,omitempty"` // position after the last result of Assign.further that the attempt has taken; 0 if it has taken none
+	Passed        []*PassedFiles `protobuf:"bytes,2540,rep,name=passed,proto3" json:"passed,omitempty"`                      // after a success in a stage: the received files that belong to its product
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Complete) Reset() {
 	*x = Complete{}
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16192,7 +16419,7 @@ func (x *Complete) String() string {
 func (*Complete) ProtoMessage() {}
 
 func (x *Complete) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16205,7 +16432,7 @@ func (x *Complete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Complete.ProtoReflect.Descriptor instead.
 func (*Complete) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{159}
+	return file_farm_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *Complete) GetTask() string {
@@ -16446,6 +16673,13 @@ func (x *Complete) GetFoldedTo() uint64 {
 	return 0
 }
 
+func (x *Complete) GetPassed() []*PassedFiles {
+	if x != nil {
+		return x.Passed
+	}
+	return nil
+}
+
 // Condition describes for what an attempt waits, and how it has used the channels of package coord.
 type Condition struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -16461,7 +16695,7 @@ type Condition struct {
 
 func (x *Condition) Reset() {
 	*x = Condition{}
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16473,7 +16707,7 @@ func (x *Condition) String() string {
 func (*Condition) ProtoMessage() {}
 
 func (x *Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16486,7 +16720,7 @@ func (x *Condition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condition.ProtoReflect.Descriptor instead.
 func (*Condition) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{160}
+	return file_farm_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *Condition) GetGuard() uint64 {
@@ -16543,7 +16777,7 @@ type Item struct {
 
 func (x *Item) Reset() {
 	*x = Item{}
-	mi := &file_farm_proto_msgTypes[161]
+	mi := &file_farm_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16555,7 +16789,7 @@ func (x *Item) String() string {
 func (*Item) ProtoMessage() {}
 
 func (x *Item) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[161]
+	mi := &file_farm_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16568,7 +16802,7 @@ func (x *Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Item.ProtoReflect.Descriptor instead.
 func (*Item) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{161}
+	return file_farm_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *Item) GetKey() string {
@@ -16610,7 +16844,7 @@ type Manifest struct {
 
 func (x *Manifest) Reset() {
 	*x = Manifest{}
-	mi := &file_farm_proto_msgTypes[162]
+	mi := &file_farm_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16622,7 +16856,7 @@ func (x *Manifest) String() string {
 func (*Manifest) ProtoMessage() {}
 
 func (x *Manifest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[162]
+	mi := &file_farm_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16635,7 +16869,7 @@ func (x *Manifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
 func (*Manifest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{162}
+	return file_farm_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *Manifest) GetSize() uint64 {
@@ -16666,7 +16900,7 @@ type Attachments struct {
 
 func (x *Attachments) Reset() {
 	*x = Attachments{}
-	mi := &file_farm_proto_msgTypes[163]
+	mi := &file_farm_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16678,7 +16912,7 @@ func (x *Attachments) String() string {
 func (*Attachments) ProtoMessage() {}
 
 func (x *Attachments) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[163]
+	mi := &file_farm_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16691,7 +16925,7 @@ func (x *Attachments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attachments.ProtoReflect.Descriptor instead.
 func (*Attachments) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{163}
+	return file_farm_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *Attachments) GetProgram() []*Executable {
@@ -16726,7 +16960,7 @@ type Executable struct {
 
 func (x *Executable) Reset() {
 	*x = Executable{}
-	mi := &file_farm_proto_msgTypes[164]
+	mi := &file_farm_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16738,7 +16972,7 @@ func (x *Executable) String() string {
 func (*Executable) ProtoMessage() {}
 
 func (x *Executable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[164]
+	mi := &file_farm_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16751,7 +16985,7 @@ func (x *Executable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executable.ProtoReflect.Descriptor instead.
 func (*Executable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{164}
+	return file_farm_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *Executable) GetArch() string {
@@ -16779,7 +17013,7 @@ type OfferParts struct {
 
 func (x *OfferParts) Reset() {
 	*x = OfferParts{}
-	mi := &file_farm_proto_msgTypes[165]
+	mi := &file_farm_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16791,7 +17025,7 @@ func (x *OfferParts) String() string {
 func (*OfferParts) ProtoMessage() {}
 
 func (x *OfferParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[165]
+	mi := &file_farm_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16804,7 +17038,7 @@ func (x *OfferParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferParts.ProtoReflect.Descriptor instead.
 func (*OfferParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{165}
+	return file_farm_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *OfferParts) GetHashes() []byte {
@@ -16839,7 +17073,7 @@ type PartsNeeded struct {
 
 func (x *PartsNeeded) Reset() {
 	*x = PartsNeeded{}
-	mi := &file_farm_proto_msgTypes[166]
+	mi := &file_farm_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16851,7 +17085,7 @@ func (x *PartsNeeded) String() string {
 func (*PartsNeeded) ProtoMessage() {}
 
 func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[166]
+	mi := &file_farm_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16864,7 +17098,7 @@ func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsNeeded.ProtoReflect.Descriptor instead.
 func (*PartsNeeded) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{166}
+	return file_farm_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *PartsNeeded) GetError() *Error {
@@ -16900,7 +17134,7 @@ type PutParts struct {
 
 func (x *PutParts) Reset() {
 	*x = PutParts{}
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16912,7 +17146,7 @@ func (x *PutParts) String() string {
 func (*PutParts) ProtoMessage() {}
 
 func (x *PutParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16925,7 +17159,7 @@ func (x *PutParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutParts.ProtoReflect.Descriptor instead.
 func (*PutParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{167}
+	return file_farm_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *PutParts) GetOwner() string {
@@ -16966,7 +17200,7 @@ type PartsKept struct {
 
 func (x *PartsKept) Reset() {
 	*x = PartsKept{}
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16978,7 +17212,7 @@ func (x *PartsKept) String() string {
 func (*PartsKept) ProtoMessage() {}
 
 func (x *PartsKept) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16991,7 +17225,7 @@ func (x *PartsKept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsKept.ProtoReflect.Descriptor instead.
 func (*PartsKept) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{168}
+	return file_farm_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *PartsKept) GetError() *Error {
@@ -17019,7 +17253,7 @@ type GetParts struct {
 
 func (x *GetParts) Reset() {
 	*x = GetParts{}
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17031,7 +17265,7 @@ func (x *GetParts) String() string {
 func (*GetParts) ProtoMessage() {}
 
 func (x *GetParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17044,7 +17278,7 @@ func (x *GetParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetParts.ProtoReflect.Descriptor instead.
 func (*GetParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{169}
+	return file_farm_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *GetParts) GetHashes() []byte {
@@ -17080,7 +17314,7 @@ type PartsFound struct {
 
 func (x *PartsFound) Reset() {
 	*x = PartsFound{}
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17092,7 +17326,7 @@ func (x *PartsFound) String() string {
 func (*PartsFound) ProtoMessage() {}
 
 func (x *PartsFound) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17105,7 +17339,7 @@ func (x *PartsFound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsFound.ProtoReflect.Descriptor instead.
 func (*PartsFound) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{170}
+	return file_farm_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *PartsFound) GetError() *Error {
@@ -17146,7 +17380,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17158,7 +17392,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17171,7 +17405,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{171}
+	return file_farm_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *ToWorker) GetInstructions() []*Instruction {
@@ -17206,7 +17440,7 @@ type Instruction struct {
 
 func (x *Instruction) Reset() {
 	*x = Instruction{}
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17218,7 +17452,7 @@ func (x *Instruction) String() string {
 func (*Instruction) ProtoMessage() {}
 
 func (x *Instruction) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17231,7 +17465,7 @@ func (x *Instruction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instruction.ProtoReflect.Descriptor instead.
 func (*Instruction) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{172}
+	return file_farm_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *Instruction) GetDo() isInstruction_Do {
@@ -17469,7 +17703,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17481,7 +17715,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17494,7 +17728,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{173}
+	return file_farm_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *Welcome) GetLease() int64 {
@@ -17590,7 +17824,7 @@ type Assign struct {
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17602,7 +17836,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17615,7 +17849,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{174}
+	return file_farm_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *Assign) GetTask() string {
@@ -17980,15 +18214,18 @@ type Feed struct {
 	Count    uint64                 `protobuf:"varint,6,opt,name=count,proto3" json:"count,omitempty"`
 	Products []*ProductRange        `protobuf:"bytes,7,rep,name=products,proto3" json:"products,omitempty"` // the first ones, as far as they are small; a ProductRequest gets the others
 	// The other fields are for Assign.further.
-	Stops         []uint64 `protobuf:"varint,8,rep,packed,name=stops,proto3" json:"stops,omitempty"` // the positions at which the attempt may stop, in ascending order; empty: any position
-	Resets        bool     `protobuf:"varint,9,opt,name=resets,proto3" json:"resets,omitempty"`      // the attempt first gives the variables of the fold their initial values
+	Stops  []uint64 `protobuf:"varint,8,rep,packed,name=stops,proto3" json:"stops,omitempty"` // the positions at which the attempt may stop, in ascending order; empty: any position
+	Resets bool     `protobuf:"varint,9,opt,name=resets,proto3" json:"resets,omitempty"`      // the attempt first gives the variables of the fold their initial values
+	// For a stage:
+	Grouped       bool `protobuf:"varint,10,opt,name=grouped,proto3" json:"grouped,omitempty"`   // with all: the feed has only the members of a group, so its ranges can have gaps
+	Passable      bool `protobuf:"varint,11,opt,name=passable,proto3" json:"passable,omitempty"` // the report can have Complete.passed
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Feed) Reset() {
 	*x = Feed{}
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18000,7 +18237,7 @@ func (x *Feed) String() string {
 func (*Feed) ProtoMessage() {}
 
 func (x *Feed) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18013,7 +18250,7 @@ func (x *Feed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Feed.ProtoReflect.Descriptor instead.
 func (*Feed) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{175}
+	return file_farm_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *Feed) GetJob() string {
@@ -18079,6 +18316,20 @@ func (x *Feed) GetResets() bool {
 	return false
 }
 
+func (x *Feed) GetGrouped() bool {
+	if x != nil {
+		return x.Grouped
+	}
+	return false
+}
+
+func (x *Feed) GetPassable() bool {
+	if x != nil {
+		return x.Passable
+	}
+	return false
+}
+
 // ProductRange has the products at consecutive positions. They come from one task, or are missing for one reason.
 type ProductRange struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -18091,13 +18342,16 @@ type ProductRange struct {
 	IsOutput      bool                   `protobuf:"varint,7,opt,name=is_output,json=isOutput,proto3" json:"is_output,omitempty"`         // the result is the output of a command
 	Files         *Manifest              `protobuf:"bytes,8,opt,name=files,proto3" json:"files,omitempty"`                                // bundle of the created files; nil if there are none
 	Discarded     string                 `protobuf:"bytes,9,opt,name=discarded,proto3" json:"discarded,omitempty"`                        // name of a created file that the task has not kept
+	Gap           uint64                 `protobuf:"varint,10,opt,name=gap,proto3" json:"gap,omitempty"`                                  // number of positions before the range that do not belong to the feed
+	Passed        []*PassedFiles         `protobuf:"bytes,11,rep,name=passed,proto3" json:"passed,omitempty"`                             // further files of the product
+	LostLink      string                 `protobuf:"bytes,12,opt,name=lost_link,json=lostLink,proto3" json:"lost_link,omitempty"`         // as in Outcome
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ProductRange) Reset() {
 	*x = ProductRange{}
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18109,7 +18363,7 @@ func (x *ProductRange) String() string {
 func (*ProductRange) ProtoMessage() {}
 
 func (x *ProductRange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18122,7 +18376,7 @@ func (x *ProductRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProductRange.ProtoReflect.Descriptor instead.
 func (*ProductRange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{176}
+	return file_farm_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *ProductRange) GetCount() uint32 {
@@ -18188,6 +18442,27 @@ func (x *ProductRange) GetDiscarded() string {
 	return ""
 }
 
+func (x *ProductRange) GetGap() uint64 {
+	if x != nil {
+		return x.Gap
+	}
+	return 0
+}
+
+func (x *ProductRange) GetPassed() []*PassedFiles {
+	if x != nil {
+		return x.Passed
+	}
+	return nil
+}
+
+func (x *ProductRange) GetLostLink() string {
+	if x != nil {
+		return x.LostLink
+	}
+	return ""
+}
+
 // ProductRequest asks for the next page of a feed. The worker repeats it on each new stream until it has the reply.
 type ProductRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -18203,7 +18478,7 @@ type ProductRequest struct {
 
 func (x *ProductRequest) Reset() {
 	*x = ProductRequest{}
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18215,7 +18490,7 @@ func (x *ProductRequest) String() string {
 func (*ProductRequest) ProtoMessage() {}
 
 func (x *ProductRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18228,7 +18503,7 @@ func (x *ProductRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProductRequest.ProtoReflect.Descriptor instead.
 func (*ProductRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{177}
+	return file_farm_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *ProductRequest) GetEnd() uint64 {
@@ -18283,7 +18558,7 @@ type ProductReply struct {
 
 func (x *ProductReply) Reset() {
 	*x = ProductReply{}
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18295,7 +18570,7 @@ func (x *ProductReply) String() string {
 func (*ProductReply) ProtoMessage() {}
 
 func (x *ProductReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18308,7 +18583,7 @@ func (x *ProductReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProductReply.ProtoReflect.Descriptor instead.
 func (*ProductReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{178}
+	return file_farm_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *ProductReply) GetNumber() uint64 {
@@ -18351,7 +18626,7 @@ type StepPlace struct {
 
 func (x *StepPlace) Reset() {
 	*x = StepPlace{}
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18363,7 +18638,7 @@ func (x *StepPlace) String() string {
 func (*StepPlace) ProtoMessage() {}
 
 func (x *StepPlace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18376,7 +18651,7 @@ func (x *StepPlace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepPlace.ProtoReflect.Descriptor instead.
 func (*StepPlace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{179}
+	return file_farm_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *StepPlace) GetRound() uint64 {
@@ -18478,7 +18753,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18490,7 +18765,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18503,7 +18778,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{180}
+	return file_farm_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *Dependency) GetTask() string {
@@ -18560,7 +18835,7 @@ type RequestEnd struct {
 
 func (x *RequestEnd) Reset() {
 	*x = RequestEnd{}
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18572,7 +18847,7 @@ func (x *RequestEnd) String() string {
 func (*RequestEnd) ProtoMessage() {}
 
 func (x *RequestEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18585,7 +18860,7 @@ func (x *RequestEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestEnd.ProtoReflect.Descriptor instead.
 func (*RequestEnd) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{181}
+	return file_farm_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *RequestEnd) GetRequest() string {
@@ -18620,7 +18895,7 @@ type TimerChange struct {
 
 func (x *TimerChange) Reset() {
 	*x = TimerChange{}
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18632,7 +18907,7 @@ func (x *TimerChange) String() string {
 func (*TimerChange) ProtoMessage() {}
 
 func (x *TimerChange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18645,7 +18920,7 @@ func (x *TimerChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimerChange.ProtoReflect.Descriptor instead.
 func (*TimerChange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{182}
+	return file_farm_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *TimerChange) GetName() string {
@@ -18674,7 +18949,7 @@ type Misfit struct {
 
 func (x *Misfit) Reset() {
 	*x = Misfit{}
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18686,7 +18961,7 @@ func (x *Misfit) String() string {
 func (*Misfit) ProtoMessage() {}
 
 func (x *Misfit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18699,7 +18974,7 @@ func (x *Misfit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Misfit.ProtoReflect.Descriptor instead.
 func (*Misfit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{183}
+	return file_farm_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *Misfit) GetNamespace() string {
@@ -18730,7 +19005,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18742,7 +19017,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[184]
+	mi := &file_farm_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18755,7 +19030,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{184}
+	return file_farm_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *Load) GetVersion() uint64 {
@@ -18795,7 +19070,7 @@ type Shared struct {
 
 func (x *Shared) Reset() {
 	*x = Shared{}
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18807,7 +19082,7 @@ func (x *Shared) String() string {
 func (*Shared) ProtoMessage() {}
 
 func (x *Shared) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[185]
+	mi := &file_farm_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18820,7 +19095,7 @@ func (x *Shared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shared.ProtoReflect.Descriptor instead.
 func (*Shared) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{185}
+	return file_farm_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *Shared) GetOwn() string {
@@ -18869,7 +19144,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18881,7 +19156,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[186]
+	mi := &file_farm_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18894,7 +19169,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{186}
+	return file_farm_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *SharedNamespace) GetStamp() *Stamp {
@@ -18923,7 +19198,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18935,7 +19210,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[187]
+	mi := &file_farm_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18948,7 +19223,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{187}
+	return file_farm_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *Stamp) GetNamespace() string {
@@ -18984,7 +19259,7 @@ type Access struct {
 
 func (x *Access) Reset() {
 	*x = Access{}
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18996,7 +19271,7 @@ func (x *Access) String() string {
 func (*Access) ProtoMessage() {}
 
 func (x *Access) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[188]
+	mi := &file_farm_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19009,7 +19284,7 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Access.ProtoReflect.Descriptor instead.
 func (*Access) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{188}
+	return file_farm_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *Access) GetReads() []*Stamp {
@@ -19046,7 +19321,7 @@ type NamespaceDelta struct {
 
 func (x *NamespaceDelta) Reset() {
 	*x = NamespaceDelta{}
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19058,7 +19333,7 @@ func (x *NamespaceDelta) String() string {
 func (*NamespaceDelta) ProtoMessage() {}
 
 func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[189]
+	mi := &file_farm_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19071,7 +19346,7 @@ func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceDelta.ProtoReflect.Descriptor instead.
 func (*NamespaceDelta) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{189}
+	return file_farm_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *NamespaceDelta) GetNamespace() string {
@@ -19119,7 +19394,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19131,7 +19406,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[190]
+	mi := &file_farm_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19144,7 +19419,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{190}
+	return file_farm_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *Commit) GetId() string {
@@ -19198,7 +19473,7 @@ type ReadVariables struct {
 
 func (x *ReadVariables) Reset() {
 	*x = ReadVariables{}
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19210,7 +19485,7 @@ func (x *ReadVariables) String() string {
 func (*ReadVariables) ProtoMessage() {}
 
 func (x *ReadVariables) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[191]
+	mi := &file_farm_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19223,7 +19498,7 @@ func (x *ReadVariables) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadVariables.ProtoReflect.Descriptor instead.
 func (*ReadVariables) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{191}
+	return file_farm_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *ReadVariables) GetKeys() []*GetKey {
@@ -19297,7 +19572,7 @@ type VariableList struct {
 
 func (x *VariableList) Reset() {
 	*x = VariableList{}
-	mi := &file_farm_proto_msgTypes[192]
+	mi := &file_farm_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19309,7 +19584,7 @@ func (x *VariableList) String() string {
 func (*VariableList) ProtoMessage() {}
 
 func (x *VariableList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[192]
+	mi := &file_farm_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19322,7 +19597,7 @@ func (x *VariableList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableList.ProtoReflect.Descriptor instead.
 func (*VariableList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{192}
+	return file_farm_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *VariableList) GetIndex() uint64 {
@@ -19378,7 +19653,7 @@ type VariableOrError struct {
 
 func (x *VariableOrError) Reset() {
 	*x = VariableOrError{}
-	mi := &file_farm_proto_msgTypes[193]
+	mi := &file_farm_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19390,7 +19665,7 @@ func (x *VariableOrError) String() string {
 func (*VariableOrError) ProtoMessage() {}
 
 func (x *VariableOrError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[193]
+	mi := &file_farm_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19403,7 +19678,7 @@ func (x *VariableOrError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableOrError.ProtoReflect.Descriptor instead.
 func (*VariableOrError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{193}
+	return file_farm_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *VariableOrError) GetVariable() *Variable {
@@ -19431,7 +19706,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_farm_proto_msgTypes[194]
+	mi := &file_farm_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19443,7 +19718,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[194]
+	mi := &file_farm_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19456,7 +19731,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{194}
+	return file_farm_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *NodeStart) GetNumber() uint64 {
@@ -19489,7 +19764,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_farm_proto_msgTypes[195]
+	mi := &file_farm_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19501,7 +19776,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[195]
+	mi := &file_farm_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19514,7 +19789,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{195}
+	return file_farm_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *InfoRequest) GetNode() string {
@@ -19573,7 +19848,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_farm_proto_msgTypes[196]
+	mi := &file_farm_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19585,7 +19860,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[196]
+	mi := &file_farm_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19598,7 +19873,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{196}
+	return file_farm_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -19652,7 +19927,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_farm_proto_msgTypes[197]
+	mi := &file_farm_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19664,7 +19939,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[197]
+	mi := &file_farm_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19677,7 +19952,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{197}
+	return file_farm_proto_rawDescGZIP(), []int{199}
 }
 
 type StoreLoopsRequest struct {
@@ -19688,7 +19963,7 @@ type StoreLoopsRequest struct {
 
 func (x *StoreLoopsRequest) Reset() {
 	*x = StoreLoopsRequest{}
-	mi := &file_farm_proto_msgTypes[198]
+	mi := &file_farm_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19700,7 +19975,7 @@ func (x *StoreLoopsRequest) String() string {
 func (*StoreLoopsRequest) ProtoMessage() {}
 
 func (x *StoreLoopsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[198]
+	mi := &file_farm_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19713,7 +19988,7 @@ func (x *StoreLoopsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreLoopsRequest.ProtoReflect.Descriptor instead.
 func (*StoreLoopsRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{198}
+	return file_farm_proto_rawDescGZIP(), []int{200}
 }
 
 type StoreLoopsReply struct {
@@ -19726,7 +20001,7 @@ type StoreLoopsReply struct {
 
 func (x *StoreLoopsReply) Reset() {
 	*x = StoreLoopsReply{}
-	mi := &file_farm_proto_msgTypes[199]
+	mi := &file_farm_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19738,7 +20013,7 @@ func (x *StoreLoopsReply) String() string {
 func (*StoreLoopsReply) ProtoMessage() {}
 
 func (x *StoreLoopsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[199]
+	mi := &file_farm_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19751,7 +20026,7 @@ func (x *StoreLoopsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreLoopsReply.ProtoReflect.Descriptor instead.
 func (*StoreLoopsReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{199}
+	return file_farm_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *StoreLoopsReply) GetError() *Error {
@@ -19777,7 +20052,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_farm_proto_msgTypes[200]
+	mi := &file_farm_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19789,7 +20064,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[200]
+	mi := &file_farm_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19802,7 +20077,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{200}
+	return file_farm_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -19823,7 +20098,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_farm_proto_msgTypes[201]
+	mi := &file_farm_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19835,7 +20110,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[201]
+	mi := &file_farm_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19848,7 +20123,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{201}
+	return file_farm_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *JoinReply) GetError() *Error {
@@ -19880,7 +20155,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_farm_proto_msgTypes[202]
+	mi := &file_farm_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19892,7 +20167,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[202]
+	mi := &file_farm_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19905,7 +20180,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{202}
+	return file_farm_proto_rawDescGZIP(), []int{204}
 }
 
 type TrustReply struct {
@@ -19917,7 +20192,7 @@ type TrustReply struct {
 
 func (x *TrustReply) Reset() {
 	*x = TrustReply{}
-	mi := &file_farm_proto_msgTypes[203]
+	mi := &file_farm_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19929,7 +20204,7 @@ func (x *TrustReply) String() string {
 func (*TrustReply) ProtoMessage() {}
 
 func (x *TrustReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[203]
+	mi := &file_farm_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19942,7 +20217,7 @@ func (x *TrustReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
 func (*TrustReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{203}
+	return file_farm_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *TrustReply) GetRecord() []byte {
@@ -19966,7 +20241,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_farm_proto_msgTypes[204]
+	mi := &file_farm_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19978,7 +20253,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[204]
+	mi := &file_farm_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19991,7 +20266,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{204}
+	return file_farm_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *Security) GetMode() string {
@@ -20044,7 +20319,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_farm_proto_msgTypes[205]
+	mi := &file_farm_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20056,7 +20331,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[205]
+	mi := &file_farm_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20069,7 +20344,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{205}
+	return file_farm_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *Token) GetId() string {
@@ -20175,7 +20450,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_farm_proto_msgTypes[206]
+	mi := &file_farm_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20187,7 +20462,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[206]
+	mi := &file_farm_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20200,7 +20475,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{206}
+	return file_farm_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -20234,7 +20509,7 @@ type ListTokens struct {
 
 func (x *ListTokens) Reset() {
 	*x = ListTokens{}
-	mi := &file_farm_proto_msgTypes[207]
+	mi := &file_farm_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20246,7 +20521,7 @@ func (x *ListTokens) String() string {
 func (*ListTokens) ProtoMessage() {}
 
 func (x *ListTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[207]
+	mi := &file_farm_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20259,7 +20534,7 @@ func (x *ListTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
 func (*ListTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{207}
+	return file_farm_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *ListTokens) GetAfter() string {
@@ -20278,7 +20553,7 @@ type TokenList struct {
 
 func (x *TokenList) Reset() {
 	*x = TokenList{}
-	mi := &file_farm_proto_msgTypes[208]
+	mi := &file_farm_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20290,7 +20565,7 @@ func (x *TokenList) String() string {
 func (*TokenList) ProtoMessage() {}
 
 func (x *TokenList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[208]
+	mi := &file_farm_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20303,7 +20578,7 @@ func (x *TokenList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
 func (*TokenList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{208}
+	return file_farm_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *TokenList) GetTokens() []*Token {
@@ -20322,7 +20597,7 @@ type RemoveToken struct {
 
 func (x *RemoveToken) Reset() {
 	*x = RemoveToken{}
-	mi := &file_farm_proto_msgTypes[209]
+	mi := &file_farm_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20334,7 +20609,7 @@ func (x *RemoveToken) String() string {
 func (*RemoveToken) ProtoMessage() {}
 
 func (x *RemoveToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[209]
+	mi := &file_farm_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20347,7 +20622,7 @@ func (x *RemoveToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
 func (*RemoveToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{209}
+	return file_farm_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *RemoveToken) GetId() string {
@@ -20368,7 +20643,7 @@ type HandOverToken struct {
 
 func (x *HandOverToken) Reset() {
 	*x = HandOverToken{}
-	mi := &file_farm_proto_msgTypes[210]
+	mi := &file_farm_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20380,7 +20655,7 @@ func (x *HandOverToken) String() string {
 func (*HandOverToken) ProtoMessage() {}
 
 func (x *HandOverToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[210]
+	mi := &file_farm_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20393,7 +20668,7 @@ func (x *HandOverToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverToken.ProtoReflect.Descriptor instead.
 func (*HandOverToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{210}
+	return file_farm_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *HandOverToken) GetFrom() string {
@@ -20420,7 +20695,7 @@ type RenewToken struct {
 
 func (x *RenewToken) Reset() {
 	*x = RenewToken{}
-	mi := &file_farm_proto_msgTypes[211]
+	mi := &file_farm_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20432,7 +20707,7 @@ func (x *RenewToken) String() string {
 func (*RenewToken) ProtoMessage() {}
 
 func (x *RenewToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[211]
+	mi := &file_farm_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20445,7 +20720,7 @@ func (x *RenewToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewToken.ProtoReflect.Descriptor instead.
 func (*RenewToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{211}
+	return file_farm_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *RenewToken) GetId() string {
@@ -20465,7 +20740,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[212]
+	mi := &file_farm_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20477,7 +20752,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[212]
+	mi := &file_farm_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20490,7 +20765,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{212}
+	return file_farm_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -20509,7 +20784,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[213]
+	mi := &file_farm_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20521,7 +20796,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[213]
+	mi := &file_farm_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20534,7 +20809,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{213}
+	return file_farm_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -20558,7 +20833,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[214]
+	mi := &file_farm_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20570,7 +20845,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[214]
+	mi := &file_farm_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20583,7 +20858,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{214}
+	return file_farm_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -20638,7 +20913,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[215]
+	mi := &file_farm_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20650,7 +20925,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[215]
+	mi := &file_farm_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20663,7 +20938,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{215}
+	return file_farm_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -20682,7 +20957,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[216]
+	mi := &file_farm_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20694,7 +20969,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[216]
+	mi := &file_farm_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20707,7 +20982,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{216}
+	return file_farm_proto_rawDescGZIP(), []int{218}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -20720,7 +20995,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[217]
+	mi := &file_farm_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20732,7 +21007,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[217]
+	mi := &file_farm_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20745,7 +21020,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{217}
+	return file_farm_proto_rawDescGZIP(), []int{219}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -20767,7 +21042,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[218]
+	mi := &file_farm_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20779,7 +21054,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[218]
+	mi := &file_farm_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20792,7 +21067,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{218}
+	return file_farm_proto_rawDescGZIP(), []int{220}
 }
 
 func (x *Enroll) GetNode() string {
@@ -20825,7 +21100,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[219]
+	mi := &file_farm_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20837,7 +21112,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[219]
+	mi := &file_farm_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20850,7 +21125,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{219}
+	return file_farm_proto_rawDescGZIP(), []int{221}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -20863,7 +21138,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[220]
+	mi := &file_farm_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20875,7 +21150,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[220]
+	mi := &file_farm_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20888,7 +21163,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{220}
+	return file_farm_proto_rawDescGZIP(), []int{222}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -20916,7 +21191,7 @@ type OpenStep struct {
 
 func (x *OpenStep) Reset() {
 	*x = OpenStep{}
-	mi := &file_farm_proto_msgTypes[221]
+	mi := &file_farm_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -20928,7 +21203,7 @@ func (x *OpenStep) String() string {
 func (*OpenStep) ProtoMessage() {}
 
 func (x *OpenStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[221]
+	mi := &file_farm_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20941,7 +21216,7 @@ func (x *OpenStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenStep.ProtoReflect.Descriptor instead.
 func (*OpenStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{221}
+	return file_farm_proto_rawDescGZIP(), []int{223}
 }
 
 func (x *OpenStep) GetId() string {
@@ -21016,7 +21291,7 @@ type ChangeStep struct {
 
 func (x *ChangeStep) Reset() {
 	*x = ChangeStep{}
-	mi := &file_farm_proto_msgTypes[222]
+	mi := &file_farm_proto_msgTypes[224]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21028,7 +21303,7 @@ func (x *ChangeStep) String() string {
 func (*ChangeStep) ProtoMessage() {}
 
 func (x *ChangeStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[222]
+	mi := &file_farm_proto_msgTypes[224]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21041,7 +21316,7 @@ func (x *ChangeStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeStep.ProtoReflect.Descriptor instead.
 func (*ChangeStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{222}
+	return file_farm_proto_rawDescGZIP(), []int{224}
 }
 
 func (x *ChangeStep) GetId() string {
@@ -21090,7 +21365,7 @@ type GetStep struct {
 
 func (x *GetStep) Reset() {
 	*x = GetStep{}
-	mi := &file_farm_proto_msgTypes[223]
+	mi := &file_farm_proto_msgTypes[225]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21102,7 +21377,7 @@ func (x *GetStep) String() string {
 func (*GetStep) ProtoMessage() {}
 
 func (x *GetStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[223]
+	mi := &file_farm_proto_msgTypes[225]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21115,7 +21390,7 @@ func (x *GetStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStep.ProtoReflect.Descriptor instead.
 func (*GetStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{223}
+	return file_farm_proto_rawDescGZIP(), []int{225}
 }
 
 func (x *GetStep) GetId() string {
@@ -21157,7 +21432,7 @@ type JournalQuery struct {
 
 func (x *JournalQuery) Reset() {
 	*x = JournalQuery{}
-	mi := &file_farm_proto_msgTypes[224]
+	mi := &file_farm_proto_msgTypes[226]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21169,7 +21444,7 @@ func (x *JournalQuery) String() string {
 func (*JournalQuery) ProtoMessage() {}
 
 func (x *JournalQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[224]
+	mi := &file_farm_proto_msgTypes[226]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21182,7 +21457,7 @@ func (x *JournalQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalQuery.ProtoReflect.Descriptor instead.
 func (*JournalQuery) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{224}
+	return file_farm_proto_rawDescGZIP(), []int{226}
 }
 
 func (x *JournalQuery) GetOutput() bool {
@@ -21263,7 +21538,7 @@ type LoopJournal struct {
 
 func (x *LoopJournal) Reset() {
 	*x = LoopJournal{}
-	mi := &file_farm_proto_msgTypes[225]
+	mi := &file_farm_proto_msgTypes[227]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21275,7 +21550,7 @@ func (x *LoopJournal) String() string {
 func (*LoopJournal) ProtoMessage() {}
 
 func (x *LoopJournal) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[225]
+	mi := &file_farm_proto_msgTypes[227]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21288,7 +21563,7 @@ func (x *LoopJournal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopJournal.ProtoReflect.Descriptor instead.
 func (*LoopJournal) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{225}
+	return file_farm_proto_rawDescGZIP(), []int{227}
 }
 
 func (x *LoopJournal) GetOutput() []*LoopEntry {
@@ -21401,7 +21676,7 @@ type LoopEntry struct {
 
 func (x *LoopEntry) Reset() {
 	*x = LoopEntry{}
-	mi := &file_farm_proto_msgTypes[226]
+	mi := &file_farm_proto_msgTypes[228]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21413,7 +21688,7 @@ func (x *LoopEntry) String() string {
 func (*LoopEntry) ProtoMessage() {}
 
 func (x *LoopEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[226]
+	mi := &file_farm_proto_msgTypes[228]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21426,7 +21701,7 @@ func (x *LoopEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopEntry.ProtoReflect.Descriptor instead.
 func (*LoopEntry) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{226}
+	return file_farm_proto_rawDescGZIP(), []int{228}
 }
 
 func (x *LoopEntry) GetRound() uint64 {
@@ -21470,7 +21745,7 @@ type LoopFiles struct {
 
 func (x *LoopFiles) Reset() {
 	*x = LoopFiles{}
-	mi := &file_farm_proto_msgTypes[227]
+	mi := &file_farm_proto_msgTypes[229]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21482,7 +21757,7 @@ func (x *LoopFiles) String() string {
 func (*LoopFiles) ProtoMessage() {}
 
 func (x *LoopFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[227]
+	mi := &file_farm_proto_msgTypes[229]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21495,7 +21770,7 @@ func (x *LoopFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopFiles.ProtoReflect.Descriptor instead.
 func (*LoopFiles) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{227}
+	return file_farm_proto_rawDescGZIP(), []int{229}
 }
 
 func (x *LoopFiles) GetRound() uint64 {
@@ -21536,7 +21811,7 @@ type ListLoops struct {
 
 func (x *ListLoops) Reset() {
 	*x = ListLoops{}
-	mi := &file_farm_proto_msgTypes[228]
+	mi := &file_farm_proto_msgTypes[230]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21548,7 +21823,7 @@ func (x *ListLoops) String() string {
 func (*ListLoops) ProtoMessage() {}
 
 func (x *ListLoops) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[228]
+	mi := &file_farm_proto_msgTypes[230]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21561,7 +21836,7 @@ func (x *ListLoops) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLoops.ProtoReflect.Descriptor instead.
 func (*ListLoops) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{228}
+	return file_farm_proto_rawDescGZIP(), []int{230}
 }
 
 func (x *ListLoops) GetFinished() bool {
@@ -21632,7 +21907,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_farm_proto_msgTypes[229]
+	mi := &file_farm_proto_msgTypes[231]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -21644,7 +21919,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[229]
+	mi := &file_farm_proto_msgTypes[231]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -21657,7 +21932,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{229}
+	return file_farm_proto_rawDescGZIP(), []int{231}
 }
 
 func (x *Step) GetId() string {
@@ -22001,7 +22276,7 @@ type LoopList struct {
 
 func (x *LoopList) Reset() {
 	*x = LoopList{}
-	mi := &file_farm_proto_msgTypes[230]
+	mi := &file_farm_proto_msgTypes[232]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -22013,7 +22288,7 @@ func (x *LoopList) String() string {
 func (*LoopList) ProtoMessage() {}
 
 func (x *LoopList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[230]
+	mi := &file_farm_proto_msgTypes[232]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -22026,7 +22301,7 @@ func (x *LoopList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoopList.ProtoReflect.Descriptor instead.
 func (*LoopList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{230}
+	return file_farm_proto_rawDescGZIP(), []int{232}
 }
 
 func (x *LoopList) GetLoops() []*Step {
@@ -22206,7 +22481,7 @@ const file_farm_proto_rawDesc = "" +
 	"\rcancel_timers\x18\x1a \x01(\bR\fcancelTimers\x12\x18\n" +
 	"\amissing\x18\x1b \x03(\tR\amissing\x12\x16\n" +
 	"\x06edited\x18\x1c \x01(\bR\x06edited\x12\"\n" +
-	"\rneeds_new_ids\x18\x1d \x01(\bR\vneedsNewIds\"\xbf\t\n" +
+	"\rneeds_new_ids\x18\x1d \x01(\bR\vneedsNewIds\"\xe5\t\n" +
 	"\x04Work\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x12\n" +
 	"\x04call\x18\x02 \x01(\tR\x04call\x12\x16\n" +
@@ -22244,7 +22519,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x0ffile_attributes\x18\xad\a \x01(\bR\x0efileAttributes\x12\x19\n" +
 	"\afolders\x18\xae\a \x03(\tR\afolders\x12\x1b\n" +
 	"\bexported\x18\xa0\x13 \x03(\tR\bexported\x121\n" +
-	"\tleftovers\x18\x9d\x13 \x01(\x0e2\x12.farm.v1.LeftoversR\tleftovers\x1a7\n" +
+	"\tleftovers\x18\x9d\x13 \x01(\x0e2\x12.farm.v1.LeftoversR\tleftovers\x12$\n" +
+	"\rown_arguments\x18\xec\x13 \x03(\fR\fownArguments\x1a7\n" +
 	"\tArgsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a8\n" +
@@ -22272,7 +22548,8 @@ const file_farm_proto_rawDesc = "" +
 	"unfollowed\x18\x04 \x01(\tR\n" +
 	"unfollowed\x12&\n" +
 	"\x0echanged_common\x18\x94\n" +
-	" \x01(\tR\rchangedCommon\"\xd5\t\n" +
+	" \x01(\tR\rchangedCommon\"\xa6\n" +
+	"\n" +
 	"\x06Submit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -22319,7 +22596,9 @@ const file_farm_proto_rawDesc = "" +
 	"\x04step\x18\xfc\x11 \x01(\tR\x04step\x121\n" +
 	"\tleftovers\x18\xfd\x11 \x01(\x0e2\x12.farm.v1.LeftoversR\tleftovers\x12\x1e\n" +
 	"\n" +
-	"no_receipt\x18\x8f\x12 \x01(\bR\tnoReceipt\x1a<\n" +
+	"no_receipt\x18\x8f\x12 \x01(\bR\tnoReceipt\x12+\n" +
+	"\amembers\x18\xec\x13 \x03(\v2\x10.farm.v1.MembersR\amembers\x12\"\n" +
+	"\fcached_since\x18\xed\x13 \x01(\x03R\vcachedSince\x1a<\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"5\n" +
@@ -22331,9 +22610,10 @@ const file_farm_proto_rawDesc = "" +
 	"\vChangeTasks\x12\x16\n" +
 	"\x06change\x18\x01 \x01(\tR\x06change\x12\x10\n" +
 	"\x03ids\x18\x02 \x03(\tR\x03ids\x12\x18\n" +
-	"\arequest\x18\x03 \x01(\tR\arequest\"8\n" +
+	"\arequest\x18\x03 \x01(\tR\arequest\"^\n" +
 	"\bRefusals\x12,\n" +
-	"\brefusals\x18\x01 \x03(\v2\x10.farm.v1.RefusalR\brefusals\"E\n" +
+	"\brefusals\x18\x01 \x03(\v2\x10.farm.v1.RefusalR\brefusals\x12$\n" +
+	"\rfollowed_jobs\x18\xec\x13 \x03(\tR\ffollowedJobs\"E\n" +
 	"\aRefusal\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\rR\x05index\x12$\n" +
 	"\x05error\x18\x02 \x01(\v2\x0e.farm.v1.ErrorR\x05error\"\x9d\x03\n" +
@@ -22594,7 +22874,12 @@ const file_farm_proto_rawDesc = "" +
 	"\aOpenJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12$\n" +
 	"\x04spec\x18\x02 \x01(\v2\x10.farm.v1.JobSpecR\x04spec\x12\x11\n" +
-	"\x03run\x18\xfe\b \x01(\tR\x03run\"\xbb\b\n" +
+	"\x03run\x18\xfe\b \x01(\tR\x03run\"6\n" +
+	"\aMembers\x12+\n" +
+	"\x06ranges\x18\x01 \x03(\v2\x13.farm.v1.InputRangeR\x06ranges\"R\n" +
+	"\vPassedFiles\x12)\n" +
+	"\x06bundle\x18\x01 \x01(\v2\x11.farm.v1.ManifestR\x06bundle\x12\x18\n" +
+	"\awithout\x18\x02 \x03(\fR\awithout\"\xbe\t\n" +
 	"\aJobSpec\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x12\n" +
 	"\x04call\x18\x02 \x01(\tR\x04call\x12%\n" +
@@ -22626,7 +22911,12 @@ const file_farm_proto_rawDesc = "" +
 	"\x05after\x18\xa0\x13 \x03(\tR\x05after\x12\x1e\n" +
 	"\n" +
 	"input_type\x18\xa1\x13 \x01(\fR\tinputType\x124\n" +
-	"\tsignature\x18\xa6\x13 \x01(\v2\x15.farm.v1.JobSignatureR\tsignature\x1a8\n" +
+	"\tsignature\x18\xa6\x13 \x01(\v2\x15.farm.v1.JobSignatureR\tsignature\x12\x1a\n" +
+	"\bgroup_by\x18\xec\x13 \x03(\tR\agroupBy\x12\x19\n" +
+	"\aspreads\x18\xed\x13 \x01(\bR\aspreads\x12\x1e\n" +
+	"\n" +
+	"pass_files\x18\xee\x13 \x01(\bR\tpassFiles\x12*\n" +
+	"\x10compared_columns\x18\xef\x13 \x03(\tR\x0fcomparedColumns\x1a8\n" +
 	"\n" +
 	"FilesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -22678,7 +22968,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x03run\x18\xfe\b \x01(\tR\x03run\"4\n" +
 	"\fListFailures\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12\x12\n" +
-	"\x04from\x18\x02 \x01(\x04R\x04from\"\xdf\x01\n" +
+	"\x04from\x18\x02 \x01(\x04R\x04from\"\xa3\x02\n" +
 	"\bRetryJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05round\x18\x02 \x01(\x04R\x05round\x12\x17\n" +
@@ -22687,7 +22977,10 @@ const file_farm_proto_rawDesc = "" +
 	"\x06memory\x18\xcd\x03 \x01(\x03R\x06memory\x12\x19\n" +
 	"\atimeout\x18\xa0\x06 \x01(\x03R\atimeout\x12$\n" +
 	"\rleast_timeout\x18\x88\t \x01(\x03R\fleastTimeout\x12%\n" +
-	"\x0efold_any_order\x18\x89\t \x01(\bR\ffoldAnyOrder\"Q\n" +
+	"\x0efold_any_order\x18\x89\t \x01(\bR\ffoldAnyOrder\x12\x1e\n" +
+	"\n" +
+	"only_later\x18\xec\x13 \x01(\bR\tonlyLater\x12\"\n" +
+	"\fonly_skipped\x18\xed\x13 \x01(\bR\vonlySkipped\"Q\n" +
 	"\tJobLimits\x12\x18\n" +
 	"\atimeout\x18\x01 \x01(\x03R\atimeout\x12\x12\n" +
 	"\x04cpus\x18\x02 \x01(\rR\x04cpus\x12\x16\n" +
@@ -22707,7 +23000,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x04undo\x18\x02 \x01(\bR\x04undo\"$\n" +
 	"\n" +
 	"StopWorker\x12\x16\n" +
-	"\x06worker\x18\x01 \x01(\tR\x06worker\"\xad\x15\n" +
+	"\x06worker\x18\x01 \x01(\tR\x06worker\"\xdc\x15\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -22810,7 +23103,8 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"superseded\x18\x9e\t \x01(\bR\n" +
 	"superseded\x12&\n" +
-	"\x04slow\x18\x88\x0e \x03(\v2\x11.farm.v1.SlowStepR\x04slow\x1aD\n" +
+	"\x04slow\x18\x88\x0e \x03(\v2\x11.farm.v1.SlowStepR\x04slow\x12-\n" +
+	"\x06passed\x18\xec\x13 \x03(\v2\x14.farm.v1.PassedFilesR\x06passed\x1aD\n" +
 	"\x16DuplicateSubtasksEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa7\x01\n" +
@@ -22825,7 +23119,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x14\n" +
 	"\x05stack\x18\x03 \x03(\tR\x05stack\x12\x10\n" +
-	"\x03raw\x18\x04 \x01(\fR\x03raw\"\x96\a\n" +
+	"\x03raw\x18\x04 \x01(\fR\x03raw\"\xf7\a\n" +
 	"\aOutcome\x12\x14\n" +
 	"\x05value\x18\x01 \x01(\fR\x05value\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x16\n" +
@@ -22860,7 +23154,10 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"stderr_end\x18\xa1\x06 \x01(\fR\tstderrEnd\x12(\n" +
 	"\x0fdiscarded_files\x18\xa2\x06 \x01(\x04R\x0ediscardedFiles\x12\x1d\n" +
-	"\tpermanent\x18\xd9\x13 \x01(\bR\tpermanent\x12&\n" +
+	"\tpermanent\x18\xd9\x13 \x01(\bR\tpermanent\x12\x1d\n" +
+	"\ttreatment\x18\xec\x13 \x03(\tR\ttreatment\x12\"\n" +
+	"\fchanged_file\x18\xed\x13 \x01(\tR\vchangedFile\x12\x1c\n" +
+	"\tlost_link\x18\xee\x13 \x01(\tR\blostLink\x12&\n" +
 	"\x04slow\x18\x88\x0e \x03(\v2\x11.farm.v1.SlowStepR\x04slow\"p\n" +
 	"\bSlowStep\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x1a\n" +
@@ -23141,7 +23438,7 @@ const file_farm_proto_rawDesc = "" +
 	"\vDeclaration\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x16\n" +
-	"\x06source\x18\x03 \x01(\tR\x06source\"\xa1\x0f\n" +
+	"\x06source\x18\x03 \x01(\tR\x06source\"\xbd\x0f\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x14\n" +
@@ -23219,7 +23516,8 @@ const file_farm_proto_rawDesc = "" +
 	"\askipped\x18\xa1\x13 \x01(\x04R\askipped\x12$\n" +
 	"\rskipped_tasks\x18\xa2\x13 \x01(\x04R\fskippedTasks\x12%\n" +
 	"\x06stages\x18\xa3\x13 \x03(\v2\f.farm.v1.JobR\x06stages\x124\n" +
-	"\tsignature\x18\xa6\x13 \x01(\v2\x15.farm.v1.JobSignatureR\tsignatureB\r\n" +
+	"\tsignature\x18\xa6\x13 \x01(\v2\x15.farm.v1.JobSignatureR\tsignature\x12\x1a\n" +
+	"\bgroup_by\x18\xec\x13 \x03(\tR\agroupByB\r\n" +
 	"\v_stopped_at\"u\n" +
 	"\tJobWorker\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
@@ -23523,7 +23821,7 @@ const file_farm_proto_rawDesc = "" +
 	"AttemptRef\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x18\n" +
-	"\aversion\x18( \x01(\x04R\aversion\"\xbf\b\n" +
+	"\aversion\x18( \x01(\x04R\aversion\"\xee\b\n" +
 	"\bComplete\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x14\n" +
@@ -23559,7 +23857,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x05notes\x18\xec\t \x03(\fR\x05notes\x12\x1d\n" +
 	"\toversized\x18\xed\t \x01(\bR\toversized\x12!\n" +
 	"\vundraftable\x18\xee\t \x01(\bR\vundraftable\x12\x1c\n" +
-	"\tfolded_to\x18\xef\t \x01(\x04R\bfoldedToJ\x04\b'\x10(R\astoring\"\x96\x01\n" +
+	"\tfolded_to\x18\xef\t \x01(\x04R\bfoldedTo\x12-\n" +
+	"\x06passed\x18\xec\x13 \x03(\v2\x14.farm.v1.PassedFilesR\x06passedJ\x04\b'\x10(R\astoring\"\x96\x01\n" +
 	"\tCondition\x12\x14\n" +
 	"\x05guard\x18\x01 \x01(\x06R\x05guard\x12\x19\n" +
 	"\bguard_in\x18\x02 \x01(\tR\aguardIn\x12\x18\n" +
@@ -23698,7 +23997,7 @@ const file_farm_proto_rawDesc = "" +
 	"\fmay_cut_long\x18\xfd\x0e \x01(\bR\n" +
 	"mayCutLongJ\x06\b\x8c\x01\x10\x8d\x01J\x06\b\xa1\x01\x10\xa2\x01J\x06\b\xb8\x03\x10\xb9\x03J\x06\b\xd8\x04\x10\xd9\x04J\x06\b\xb2\x05\x10\xb3\x05J\x06\b\x80\n" +
 	"\x10\x81\n" +
-	"J\x06\b\xe8\f\x10\xe9\fJ\x06\b\x87\r\x10\x88\rJ\x06\b\x88\x0e\x10\x89\x0eJ\x06\b\xed\x0e\x10\xee\x0e\"\xe9\x01\n" +
+	"J\x06\b\xe8\f\x10\xe9\fJ\x06\b\x87\r\x10\x88\rJ\x06\b\x88\x0e\x10\x89\x0eJ\x06\b\xed\x0e\x10\xee\x0e\"\x9f\x02\n" +
 	"\x04Feed\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12\x18\n" +
 	"\acreated\x18\x02 \x01(\x03R\acreated\x12\x10\n" +
@@ -23708,7 +24007,10 @@ const file_farm_proto_rawDesc = "" +
 	"\x05count\x18\x06 \x01(\x04R\x05count\x121\n" +
 	"\bproducts\x18\a \x03(\v2\x15.farm.v1.ProductRangeR\bproducts\x12\x14\n" +
 	"\x05stops\x18\b \x03(\x04R\x05stops\x12\x16\n" +
-	"\x06resets\x18\t \x01(\bR\x06resets\"\xc4\x02\n" +
+	"\x06resets\x18\t \x01(\bR\x06resets\x12\x18\n" +
+	"\agrouped\x18\n" +
+	" \x01(\bR\agrouped\x12\x1a\n" +
+	"\bpassable\x18\v \x01(\bR\bpassable\"\xa1\x03\n" +
 	"\fProductRange\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\rR\x05count\x12(\n" +
 	"\x05error\x18\x02 \x01(\v2\x12.farm.v1.TaskErrorR\x05error\x12*\n" +
@@ -23718,7 +24020,11 @@ const file_farm_proto_rawDesc = "" +
 	"\apartial\x18\x06 \x01(\bR\apartial\x12\x1b\n" +
 	"\tis_output\x18\a \x01(\bR\bisOutput\x12'\n" +
 	"\x05files\x18\b \x01(\v2\x11.farm.v1.ManifestR\x05files\x12\x1c\n" +
-	"\tdiscarded\x18\t \x01(\tR\tdiscarded\"\x92\x01\n" +
+	"\tdiscarded\x18\t \x01(\tR\tdiscarded\x12\x10\n" +
+	"\x03gap\x18\n" +
+	" \x01(\x04R\x03gap\x12,\n" +
+	"\x06passed\x18\v \x03(\v2\x14.farm.v1.PassedFilesR\x06passed\x12\x1b\n" +
+	"\tlost_link\x18\f \x01(\tR\blostLink\"\x92\x01\n" +
 	"\x0eProductRequest\x12\x10\n" +
 	"\x03end\x18\x14 \x01(\x04R\x03end\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
@@ -24151,7 +24457,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 242)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 244)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                 // 0: farm.v1.Code
 	(Reason)(0),               // 1: farm.v1.Reason
@@ -24218,189 +24524,191 @@ var file_farm_proto_goTypes = []any{
 	(*Findings)(nil),          // 62: farm.v1.Findings
 	(*Finding)(nil),           // 63: farm.v1.Finding
 	(*OpenJob)(nil),           // 64: farm.v1.OpenJob
-	(*JobSpec)(nil),           // 65: farm.v1.JobSpec
-	(*JobSignature)(nil),      // 66: farm.v1.JobSignature
-	(*Here)(nil),              // 67: farm.v1.Here
-	(*FileID)(nil),            // 68: farm.v1.FileID
-	(*SealJob)(nil),           // 69: farm.v1.SealJob
-	(*GetJob)(nil),            // 70: farm.v1.GetJob
-	(*LimitJob)(nil),          // 71: farm.v1.LimitJob
-	(*CancelJob)(nil),         // 72: farm.v1.CancelJob
-	(*ListFailures)(nil),      // 73: farm.v1.ListFailures
-	(*RetryJob)(nil),          // 74: farm.v1.RetryJob
-	(*JobLimits)(nil),         // 75: farm.v1.JobLimits
-	(*Receipt)(nil),           // 76: farm.v1.Receipt
-	(*ListJobs)(nil),          // 77: farm.v1.ListJobs
-	(*GetStatus)(nil),         // 78: farm.v1.GetStatus
-	(*DrainWorker)(nil),       // 79: farm.v1.DrainWorker
-	(*StopWorker)(nil),        // 80: farm.v1.StopWorker
-	(*Task)(nil),              // 81: farm.v1.Task
-	(*AttemptLog)(nil),        // 82: farm.v1.AttemptLog
-	(*TaskError)(nil),         // 83: farm.v1.TaskError
-	(*Outcome)(nil),           // 84: farm.v1.Outcome
-	(*SlowStep)(nil),          // 85: farm.v1.SlowStep
-	(*InputError)(nil),        // 86: farm.v1.InputError
-	(*FailureList)(nil),       // 87: farm.v1.FailureList
-	(*Failure)(nil),           // 88: farm.v1.Failure
-	(*TaskList)(nil),          // 89: farm.v1.TaskList
-	(*InputRange)(nil),        // 90: farm.v1.InputRange
-	(*SearchTasks)(nil),       // 91: farm.v1.SearchTasks
-	(*GetActivity)(nil),       // 92: farm.v1.GetActivity
-	(*Activity)(nil),          // 93: farm.v1.Activity
-	(*CountCalls)(nil),        // 94: farm.v1.CountCalls
-	(*CallCounts)(nil),        // 95: farm.v1.CallCounts
-	(*MethodCounts)(nil),      // 96: farm.v1.MethodCounts
-	(*GetOverview)(nil),       // 97: farm.v1.GetOverview
-	(*Overview)(nil),          // 98: farm.v1.Overview
-	(*QueueActivity)(nil),     // 99: farm.v1.QueueActivity
-	(*FailureGroup)(nil),      // 100: farm.v1.FailureGroup
-	(*WaitingGroup)(nil),      // 101: farm.v1.WaitingGroup
-	(*ListAttempts)(nil),      // 102: farm.v1.ListAttempts
-	(*AttemptSpans)(nil),      // 103: farm.v1.AttemptSpans
-	(*AttemptSpan)(nil),       // 104: farm.v1.AttemptSpan
-	(*GetWork)(nil),           // 105: farm.v1.GetWork
-	(*TaskWork)(nil),          // 106: farm.v1.TaskWork
-	(*ListChanges)(nil),       // 107: farm.v1.ListChanges
-	(*ChangeList)(nil),        // 108: farm.v1.ChangeList
-	(*VersionChanges)(nil),    // 109: farm.v1.VersionChanges
-	(*ItemChange)(nil),        // 110: farm.v1.ItemChange
-	(*ListMapTasks)(nil),      // 111: farm.v1.ListMapTasks
-	(*Variable)(nil),          // 112: farm.v1.Variable
-	(*NamespaceList)(nil),     // 113: farm.v1.NamespaceList
-	(*Namespace)(nil),         // 114: farm.v1.Namespace
-	(*History)(nil),           // 115: farm.v1.History
-	(*Version)(nil),           // 116: farm.v1.Version
-	(*ListMessages)(nil),      // 117: farm.v1.ListMessages
-	(*MessageList)(nil),       // 118: farm.v1.MessageList
-	(*VariableInfo)(nil),      // 119: farm.v1.VariableInfo
-	(*Declaration)(nil),       // 120: farm.v1.Declaration
-	(*Job)(nil),               // 121: farm.v1.Job
-	(*JobWorker)(nil),         // 122: farm.v1.JobWorker
-	(*Straggler)(nil),         // 123: farm.v1.Straggler
-	(*JobWait)(nil),           // 124: farm.v1.JobWait
-	(*RemoveJob)(nil),         // 125: farm.v1.RemoveJob
-	(*JobList)(nil),           // 126: farm.v1.JobList
-	(*Status)(nil),            // 127: farm.v1.Status
-	(*Retention)(nil),         // 128: farm.v1.Retention
-	(*QueueRetention)(nil),    // 129: farm.v1.QueueRetention
-	(*Cautions)(nil),          // 130: farm.v1.Cautions
-	(*Problem)(nil),           // 131: farm.v1.Problem
-	(*LimitUsage)(nil),        // 132: farm.v1.LimitUsage
-	(*ConfirmBackup)(nil),     // 133: farm.v1.ConfirmBackup
-	(*Unpause)(nil),           // 134: farm.v1.Unpause
-	(*NodeInfo)(nil),          // 135: farm.v1.NodeInfo
-	(*CopiesReport)(nil),      // 136: farm.v1.CopiesReport
-	(*StoreCopies)(nil),       // 137: farm.v1.StoreCopies
-	(*CopiesStored)(nil),      // 138: farm.v1.CopiesStored
-	(*FenceRequest)(nil),      // 139: farm.v1.FenceRequest
-	(*FenceReply)(nil),        // 140: farm.v1.FenceReply
-	(*TidyRequest)(nil),       // 141: farm.v1.TidyRequest
-	(*TidyReply)(nil),         // 142: farm.v1.TidyReply
-	(*Mark)(nil),              // 143: farm.v1.Mark
-	(*WorkerInfo)(nil),        // 144: farm.v1.WorkerInfo
-	(*SetAside)(nil),          // 145: farm.v1.SetAside
-	(*WatchRequest)(nil),      // 146: farm.v1.WatchRequest
-	(*Event)(nil),             // 147: farm.v1.Event
-	(*Output)(nil),            // 148: farm.v1.Output
-	(*Progress)(nil),          // 149: farm.v1.Progress
-	(*FromWorker)(nil),        // 150: farm.v1.FromWorker
-	(*WavePiece)(nil),         // 151: farm.v1.WavePiece
-	(*DraftName)(nil),         // 152: farm.v1.DraftName
-	(*CheckpointRequest)(nil), // 153: farm.v1.CheckpointRequest
-	(*CheckpointReply)(nil),   // 154: farm.v1.CheckpointReply
-	(*Use)(nil),               // 155: farm.v1.Use
-	(*SlotShortage)(nil),      // 156: farm.v1.SlotShortage
-	(*Slots)(nil),             // 157: farm.v1.Slots
-	(*Hello)(nil),             // 158: farm.v1.Hello
-	(*Resources)(nil),         // 159: farm.v1.Resources
-	(*Usage)(nil),             // 160: farm.v1.Usage
-	(*LocateRequest)(nil),     // 161: farm.v1.LocateRequest
-	(*Location)(nil),          // 162: farm.v1.Location
-	(*Piece)(nil),             // 163: farm.v1.Piece
-	(*AttemptRef)(nil),        // 164: farm.v1.AttemptRef
-	(*Complete)(nil),          // 165: farm.v1.Complete
-	(*Condition)(nil),         // 166: farm.v1.Condition
-	(*Item)(nil),              // 167: farm.v1.Item
-	(*Manifest)(nil),          // 168: farm.v1.Manifest
-	(*Attachments)(nil),       // 169: farm.v1.Attachments
-	(*Executable)(nil),        // 170: farm.v1.Executable
-	(*OfferParts)(nil),        // 171: farm.v1.OfferParts
-	(*PartsNeeded)(nil),       // 172: farm.v1.PartsNeeded
-	(*PutParts)(nil),          // 173: farm.v1.PutParts
-	(*PartsKept)(nil),         // 174: farm.v1.PartsKept
-	(*GetParts)(nil),          // 175: farm.v1.GetParts
-	(*PartsFound)(nil),        // 176: farm.v1.PartsFound
-	(*ToWorker)(nil),          // 177: farm.v1.ToWorker
-	(*Instruction)(nil),       // 178: farm.v1.Instruction
-	(*Welcome)(nil),           // 179: farm.v1.Welcome
-	(*Assign)(nil),            // 180: farm.v1.Assign
-	(*Feed)(nil),              // 181: farm.v1.Feed
-	(*ProductRange)(nil),      // 182: farm.v1.ProductRange
-	(*ProductRequest)(nil),    // 183: farm.v1.ProductRequest
-	(*ProductReply)(nil),      // 184: farm.v1.ProductReply
-	(*StepPlace)(nil),         // 185: farm.v1.StepPlace
-	(*Dependency)(nil),        // 186: farm.v1.Dependency
-	(*RequestEnd)(nil),        // 187: farm.v1.RequestEnd
-	(*TimerChange)(nil),       // 188: farm.v1.TimerChange
-	(*Misfit)(nil),            // 189: farm.v1.Misfit
-	(*Load)(nil),              // 190: farm.v1.Load
-	(*Shared)(nil),            // 191: farm.v1.Shared
-	(*SharedNamespace)(nil),   // 192: farm.v1.SharedNamespace
-	(*Stamp)(nil),             // 193: farm.v1.Stamp
-	(*Access)(nil),            // 194: farm.v1.Access
-	(*NamespaceDelta)(nil),    // 195: farm.v1.NamespaceDelta
-	(*Commit)(nil),            // 196: farm.v1.Commit
-	(*ReadVariables)(nil),     // 197: farm.v1.ReadVariables
-	(*VariableList)(nil),      // 198: farm.v1.VariableList
-	(*VariableOrError)(nil),   // 199: farm.v1.VariableOrError
-	(*NodeStart)(nil),         // 200: farm.v1.NodeStart
-	(*InfoRequest)(nil),       // 201: farm.v1.InfoRequest
-	(*JoinRequest)(nil),       // 202: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),   // 203: farm.v1.HandOverRequest
-	(*StoreLoopsRequest)(nil), // 204: farm.v1.StoreLoopsRequest
-	(*StoreLoopsReply)(nil),   // 205: farm.v1.StoreLoopsReply
-	(*RemoveRequest)(nil),     // 206: farm.v1.RemoveRequest
-	(*JoinReply)(nil),         // 207: farm.v1.JoinReply
-	(*TrustRequest)(nil),      // 208: farm.v1.TrustRequest
-	(*TrustReply)(nil),        // 209: farm.v1.TrustReply
-	(*Security)(nil),          // 210: farm.v1.Security
-	(*Token)(nil),             // 211: farm.v1.Token
-	(*CreateToken)(nil),       // 212: farm.v1.CreateToken
-	(*ListTokens)(nil),        // 213: farm.v1.ListTokens
-	(*TokenList)(nil),         // 214: farm.v1.TokenList
-	(*RemoveToken)(nil),       // 215: farm.v1.RemoveToken
-	(*HandOverToken)(nil),     // 216: farm.v1.HandOverToken
-	(*RenewToken)(nil),        // 217: farm.v1.RenewToken
-	(*ReadAudit)(nil),         // 218: farm.v1.ReadAudit
-	(*AuditList)(nil),         // 219: farm.v1.AuditList
-	(*AuditEvent)(nil),        // 220: farm.v1.AuditEvent
-	(*SecureFarm)(nil),        // 221: farm.v1.SecureFarm
-	(*RequireTokens)(nil),     // 222: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),   // 223: farm.v1.RotateAuthority
-	(*Enroll)(nil),            // 224: farm.v1.Enroll
-	(*BackupRequest)(nil),     // 225: farm.v1.BackupRequest
-	(*BackupData)(nil),        // 226: farm.v1.BackupData
-	(*OpenStep)(nil),          // 227: farm.v1.OpenStep
-	(*ChangeStep)(nil),        // 228: farm.v1.ChangeStep
-	(*GetStep)(nil),           // 229: farm.v1.GetStep
-	(*JournalQuery)(nil),      // 230: farm.v1.JournalQuery
-	(*LoopJournal)(nil),       // 231: farm.v1.LoopJournal
-	(*LoopEntry)(nil),         // 232: farm.v1.LoopEntry
-	(*LoopFiles)(nil),         // 233: farm.v1.LoopFiles
-	(*ListLoops)(nil),         // 234: farm.v1.ListLoops
-	(*Step)(nil),              // 235: farm.v1.Step
-	(*LoopList)(nil),          // 236: farm.v1.LoopList
-	nil,                       // 237: farm.v1.Work.ArgsEntry
-	nil,                       // 238: farm.v1.Work.FilesEntry
-	nil,                       // 239: farm.v1.Submit.ResourcesEntry
-	nil,                       // 240: farm.v1.JobSpec.FilesEntry
-	nil,                       // 241: farm.v1.JobSpec.FoldArgsEntry
-	nil,                       // 242: farm.v1.Task.DuplicateSubtasksEntry
-	nil,                       // 243: farm.v1.Overview.TasksEntry
-	nil,                       // 244: farm.v1.TaskWork.FilesEntry
-	nil,                       // 245: farm.v1.MessageList.StoredRoundsEntry
-	nil,                       // 246: farm.v1.Resources.CountedEntry
-	nil,                       // 247: farm.v1.Step.ObstaclesEntry
+	(*Members)(nil),           // 65: farm.v1.Members
+	(*PassedFiles)(nil),       // 66: farm.v1.PassedFiles
+	(*JobSpec)(nil),           // 67: farm.v1.JobSpec
+	(*JobSignature)(nil),      // 68: farm.v1.JobSignature
+	(*Here)(nil),              // 69: farm.v1.Here
+	(*FileID)(nil),            // 70: farm.v1.FileID
+	(*SealJob)(nil),           // 71: farm.v1.SealJob
+	(*GetJob)(nil),            // 72: farm.v1.GetJob
+	(*LimitJob)(nil),          // 73: farm.v1.LimitJob
+	(*CancelJob)(nil),         // 74: farm.v1.CancelJob
+	(*ListFailures)(nil),      // 75: farm.v1.ListFailures
+	(*RetryJob)(nil),          // 76: farm.v1.RetryJob
+	(*JobLimits)(nil),         // 77: farm.v1.JobLimits
+	(*Receipt)(nil),           // 78: farm.v1.Receipt
+	(*ListJobs)(nil),          // 79: farm.v1.ListJobs
+	(*GetStatus)(nil),         // 80: farm.v1.GetStatus
+	(*DrainWorker)(nil),       // 81: farm.v1.DrainWorker
+	(*StopWorker)(nil),        // 82: farm.v1.StopWorker
+	(*Task)(nil),              // 83: farm.v1.Task
+	(*AttemptLog)(nil),        // 84: farm.v1.AttemptLog
+	(*TaskError)(nil),         // 85: farm.v1.TaskError
+	(*Outcome)(nil),           // 86: farm.v1.Outcome
+	(*SlowStep)(nil),          // 87: farm.v1.SlowStep
+	(*InputError)(nil),        // 88: farm.v1.InputError
+	(*FailureList)(nil),       // 89: farm.v1.FailureList
+	(*Failure)(nil),           // 90: farm.v1.Failure
+	(*TaskList)(nil),          // 91: farm.v1.TaskList
+	(*InputRange)(nil),        // 92: farm.v1.InputRange
+	(*SearchTasks)(nil),       // 93: farm.v1.SearchTasks
+	(*GetActivity)(nil),       // 94: farm.v1.GetActivity
+	(*Activity)(nil),          // 95: farm.v1.Activity
+	(*CountCalls)(nil),        // 96: farm.v1.CountCalls
+	(*CallCounts)(nil),        // 97: farm.v1.CallCounts
+	(*MethodCounts)(nil),      // 98: farm.v1.MethodCounts
+	(*GetOverview)(nil),       // 99: farm.v1.GetOverview
+	(*Overview)(nil),          // 100: farm.v1.Overview
+	(*QueueActivity)(nil),     // 101: farm.v1.QueueActivity
+	(*FailureGroup)(nil),      // 102: farm.v1.FailureGroup
+	(*WaitingGroup)(nil),      // 103: farm.v1.WaitingGroup
+	(*ListAttempts)(nil),      // 104: farm.v1.ListAttempts
+	(*AttemptSpans)(nil),      // 105: farm.v1.AttemptSpans
+	(*AttemptSpan)(nil),       // 106: farm.v1.AttemptSpan
+	(*GetWork)(nil),           // 107: farm.v1.GetWork
+	(*TaskWork)(nil),          // 108: farm.v1.TaskWork
+	(*ListChanges)(nil),       // 109: farm.v1.ListChanges
+	(*ChangeList)(nil),        // 110: farm.v1.ChangeList
+	(*VersionChanges)(nil),    // 111: farm.v1.VersionChanges
+	(*ItemChange)(nil),        // 112: farm.v1.ItemChange
+	(*ListMapTasks)(nil),      // 113: farm.v1.ListMapTasks
+	(*Variable)(nil),          // 114: farm.v1.Variable
+	(*NamespaceList)(nil),     // 115: farm.v1.NamespaceList
+	(*Namespace)(nil),         // 116: farm.v1.Namespace
+	(*History)(nil),           // 117: farm.v1.History
+	(*Version)(nil),           // 118: farm.v1.Version
+	(*ListMessages)(nil),      // 119: farm.v1.ListMessages
+	(*MessageList)(nil),       // 120: farm.v1.MessageList
+	(*VariableInfo)(nil),      // 121: farm.v1.VariableInfo
+	(*Declaration)(nil),       // 122: farm.v1.Declaration
+	(*Job)(nil),               // 123: farm.v1.Job
+	(*JobWorker)(nil),         // 124: farm.v1.JobWorker
+	(*Straggler)(nil),         // 125: farm.v1.Straggler
+	(*JobWait)(nil),           // 126: farm.v1.JobWait
+	(*RemoveJob)(nil),         // 127: farm.v1.RemoveJob
+	(*JobList)(nil),           // 128: farm.v1.JobList
+	(*Status)(nil),            // 129: farm.v1.Status
+	(*Retention)(nil),         // 130: farm.v1.Retention
+	(*QueueRetention)(nil),    // 131: farm.v1.QueueRetention
+	(*Cautions)(nil),          // 132: farm.v1.Cautions
+	(*Problem)(nil),           // 133: farm.v1.Problem
+	(*LimitUsage)(nil),        // 134: farm.v1.LimitUsage
+	(*ConfirmBackup)(nil),     // 135: farm.v1.ConfirmBackup
+	(*Unpause)(nil),           // 136: farm.v1.Unpause
+	(*NodeInfo)(nil),          // 137: farm.v1.NodeInfo
+	(*CopiesReport)(nil),      // 138: farm.v1.CopiesReport
+	(*StoreCopies)(nil),       // 139: farm.v1.StoreCopies
+	(*CopiesStored)(nil),      // 140: farm.v1.CopiesStored
+	(*FenceRequest)(nil),      // 141: farm.v1.FenceRequest
+	(*FenceReply)(nil),        // 142: farm.v1.FenceReply
+	(*TidyRequest)(nil),       // 143: farm.v1.TidyRequest
+	(*TidyReply)(nil),         // 144: farm.v1.TidyReply
+	(*Mark)(nil),              // 145: farm.v1.Mark
+	(*WorkerInfo)(nil),        // 146: farm.v1.WorkerInfo
+	(*SetAside)(nil),          // 147: farm.v1.SetAside
+	(*WatchRequest)(nil),      // 148: farm.v1.WatchRequest
+	(*Event)(nil),             // 149: farm.v1.Event
+	(*Output)(nil),            // 150: farm.v1.Output
+	(*Progress)(nil),          // 151: farm.v1.Progress
+	(*FromWorker)(nil),        // 152: farm.v1.FromWorker
+	(*WavePiece)(nil),         // 153: farm.v1.WavePiece
+	(*DraftName)(nil),         // 154: farm.v1.DraftName
+	(*CheckpointRequest)(nil), // 155: farm.v1.CheckpointRequest
+	(*CheckpointReply)(nil),   // 156: farm.v1.CheckpointReply
+	(*Use)(nil),               // 157: farm.v1.Use
+	(*SlotShortage)(nil),      // 158: farm.v1.SlotShortage
+	(*Slots)(nil),             // 159: farm.v1.Slots
+	(*Hello)(nil),             // 160: farm.v1.Hello
+	(*Resources)(nil),         // 161: farm.v1.Resources
+	(*Usage)(nil),             // 162: farm.v1.Usage
+	(*LocateRequest)(nil),     // 163: farm.v1.LocateRequest
+	(*Location)(nil),          // 164: farm.v1.Location
+	(*Piece)(nil),             // 165: farm.v1.Piece
+	(*AttemptRef)(nil),        // 166: farm.v1.AttemptRef
+	(*Complete)(nil),          // 167: farm.v1.Complete
+	(*Condition)(nil),         // 168: farm.v1.Condition
+	(*Item)(nil),              // 169: farm.v1.Item
+	(*Manifest)(nil),          // 170: farm.v1.Manifest
+	(*Attachments)(nil),       // 171: farm.v1.Attachments
+	(*Executable)(nil),        // 172: farm.v1.Executable
+	(*OfferParts)(nil),        // 173: farm.v1.OfferParts
+	(*PartsNeeded)(nil),       // 174: farm.v1.PartsNeeded
+	(*PutParts)(nil),          // 175: farm.v1.PutParts
+	(*PartsKept)(nil),         // 176: farm.v1.PartsKept
+	(*GetParts)(nil),          // 177: farm.v1.GetParts
+	(*PartsFound)(nil),        // 178: farm.v1.PartsFound
+	(*ToWorker)(nil),          // 179: farm.v1.ToWorker
+	(*Instruction)(nil),       // 180: farm.v1.Instruction
+	(*Welcome)(nil),           // 181: farm.v1.Welcome
+	(*Assign)(nil),            // 182: farm.v1.Assign
+	(*Feed)(nil),              // 183: farm.v1.Feed
+	(*ProductRange)(nil),      // 184: farm.v1.ProductRange
+	(*ProductRequest)(nil),    // 185: farm.v1.ProductRequest
+	(*ProductReply)(nil),      // 186: farm.v1.ProductReply
+	(*StepPlace)(nil),         // 187: farm.v1.StepPlace
+	(*Dependency)(nil),        // 188: farm.v1.Dependency
+	(*RequestEnd)(nil),        // 189: farm.v1.RequestEnd
+	(*TimerChange)(nil),       // 190: farm.v1.TimerChange
+	(*Misfit)(nil),            // 191: farm.v1.Misfit
+	(*Load)(nil),              // 192: farm.v1.Load
+	(*Shared)(nil),            // 193: farm.v1.Shared
+	(*SharedNamespace)(nil),   // 194: farm.v1.SharedNamespace
+	(*Stamp)(nil),             // 195: farm.v1.Stamp
+	(*Access)(nil),            // 196: farm.v1.Access
+	(*NamespaceDelta)(nil),    // 197: farm.v1.NamespaceDelta
+	(*Commit)(nil),            // 198: farm.v1.Commit
+	(*ReadVariables)(nil),     // 199: farm.v1.ReadVariables
+	(*VariableList)(nil),      // 200: farm.v1.VariableList
+	(*VariableOrError)(nil),   // 201: farm.v1.VariableOrError
+	(*NodeStart)(nil),         // 202: farm.v1.NodeStart
+	(*InfoRequest)(nil),       // 203: farm.v1.InfoRequest
+	(*JoinRequest)(nil),       // 204: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),   // 205: farm.v1.HandOverRequest
+	(*StoreLoopsRequest)(nil), // 206: farm.v1.StoreLoopsRequest
+	(*StoreLoopsReply)(nil),   // 207: farm.v1.StoreLoopsReply
+	(*RemoveRequest)(nil),     // 208: farm.v1.RemoveRequest
+	(*JoinReply)(nil),         // 209: farm.v1.JoinReply
+	(*TrustRequest)(nil),      // 210: farm.v1.TrustRequest
+	(*TrustReply)(nil),        // 211: farm.v1.TrustReply
+	(*Security)(nil),          // 212: farm.v1.Security
+	(*Token)(nil),             // 213: farm.v1.Token
+	(*CreateToken)(nil),       // 214: farm.v1.CreateToken
+	(*ListTokens)(nil),        // 215: farm.v1.ListTokens
+	(*TokenList)(nil),         // 216: farm.v1.TokenList
+	(*RemoveToken)(nil),       // 217: farm.v1.RemoveToken
+	(*HandOverToken)(nil),     // 218: farm.v1.HandOverToken
+	(*RenewToken)(nil),        // 219: farm.v1.RenewToken
+	(*ReadAudit)(nil),         // 220: farm.v1.ReadAudit
+	(*AuditList)(nil),         // 221: farm.v1.AuditList
+	(*AuditEvent)(nil),        // 222: farm.v1.AuditEvent
+	(*SecureFarm)(nil),        // 223: farm.v1.SecureFarm
+	(*RequireTokens)(nil),     // 224: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),   // 225: farm.v1.RotateAuthority
+	(*Enroll)(nil),            // 226: farm.v1.Enroll
+	(*BackupRequest)(nil),     // 227: farm.v1.BackupRequest
+	(*BackupData)(nil),        // 228: farm.v1.BackupData
+	(*OpenStep)(nil),          // 229: farm.v1.OpenStep
+	(*ChangeStep)(nil),        // 230: farm.v1.ChangeStep
+	(*GetStep)(nil),           // 231: farm.v1.GetStep
+	(*JournalQuery)(nil),      // 232: farm.v1.JournalQuery
+	(*LoopJournal)(nil),       // 233: farm.v1.LoopJournal
+	(*LoopEntry)(nil),         // 234: farm.v1.LoopEntry
+	(*LoopFiles)(nil),         // 235: farm.v1.LoopFiles
+	(*ListLoops)(nil),         // 236: farm.v1.ListLoops
+	(*Step)(nil),              // 237: farm.v1.Step
+	(*LoopList)(nil),          // 238: farm.v1.LoopList
+	nil,                       // 239: farm.v1.Work.ArgsEntry
+	nil,                       // 240: farm.v1.Work.FilesEntry
+	nil,                       // 241: farm.v1.Submit.ResourcesEntry
+	nil,                       // 242: farm.v1.JobSpec.FilesEntry
+	nil,                       // 243: farm.v1.JobSpec.FoldArgsEntry
+	nil,                       // 244: farm.v1.Task.DuplicateSubtasksEntry
+	nil,                       // 245: farm.v1.Overview.TasksEntry
+	nil,                       // 246: farm.v1.TaskWork.FilesEntry
+	nil,                       // 247: farm.v1.MessageList.StoredRoundsEntry
+	nil,                       // 248: farm.v1.Resources.CountedEntry
+	nil,                       // 249: farm.v1.Step.ObstaclesEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	8,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
@@ -24410,21 +24718,21 @@ var file_farm_proto_depIdxs = []int32{
 	44,  // 4: farm.v1.Call.cancel:type_name -> farm.v1.Cancel
 	47,  // 5: farm.v1.Call.get_task:type_name -> farm.v1.GetTask
 	48,  // 6: farm.v1.Call.list_tasks:type_name -> farm.v1.ListTasks
-	91,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
-	97,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
-	102, // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
-	105, // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
-	107, // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
-	92,  // 12: farm.v1.Call.get_activity:type_name -> farm.v1.GetActivity
-	94,  // 13: farm.v1.Call.count_calls:type_name -> farm.v1.CountCalls
+	93,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
+	99,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
+	104, // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
+	107, // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
+	109, // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
+	94,  // 12: farm.v1.Call.get_activity:type_name -> farm.v1.GetActivity
+	96,  // 13: farm.v1.Call.count_calls:type_name -> farm.v1.CountCalls
 	46,  // 14: farm.v1.Call.detach:type_name -> farm.v1.Detach
 	45,  // 15: farm.v1.Call.hear:type_name -> farm.v1.Hear
-	111, // 16: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
-	117, // 17: farm.v1.Call.list_messages:type_name -> farm.v1.ListMessages
-	227, // 18: farm.v1.Call.open_step:type_name -> farm.v1.OpenStep
-	228, // 19: farm.v1.Call.change_step:type_name -> farm.v1.ChangeStep
-	229, // 20: farm.v1.Call.get_step:type_name -> farm.v1.GetStep
-	234, // 21: farm.v1.Call.list_loops:type_name -> farm.v1.ListLoops
+	113, // 16: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
+	119, // 17: farm.v1.Call.list_messages:type_name -> farm.v1.ListMessages
+	229, // 18: farm.v1.Call.open_step:type_name -> farm.v1.OpenStep
+	230, // 19: farm.v1.Call.change_step:type_name -> farm.v1.ChangeStep
+	231, // 20: farm.v1.Call.get_step:type_name -> farm.v1.GetStep
+	236, // 21: farm.v1.Call.list_loops:type_name -> farm.v1.ListLoops
 	49,  // 22: farm.v1.Call.get:type_name -> farm.v1.GetKey
 	50,  // 23: farm.v1.Call.set:type_name -> farm.v1.SetKey
 	52,  // 24: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
@@ -24435,20 +24743,20 @@ var file_farm_proto_depIdxs = []int32{
 	57,  // 29: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
 	58,  // 30: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
 	59,  // 31: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	197, // 32: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
-	196, // 33: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	199, // 32: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	198, // 33: farm.v1.Call.commit:type_name -> farm.v1.Commit
 	61,  // 34: farm.v1.Call.check_code:type_name -> farm.v1.CheckCode
 	64,  // 35: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
-	69,  // 36: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
-	70,  // 37: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
-	72,  // 38: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
-	71,  // 39: farm.v1.Call.limit_job:type_name -> farm.v1.LimitJob
-	125, // 40: farm.v1.Call.remove_job:type_name -> farm.v1.RemoveJob
-	76,  // 41: farm.v1.Call.keep_receipt:type_name -> farm.v1.Receipt
-	77,  // 42: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
-	73,  // 43: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
-	74,  // 44: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
-	78,  // 45: farm.v1.Call.status:type_name -> farm.v1.GetStatus
+	71,  // 36: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
+	72,  // 37: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
+	74,  // 38: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
+	73,  // 39: farm.v1.Call.limit_job:type_name -> farm.v1.LimitJob
+	127, // 40: farm.v1.Call.remove_job:type_name -> farm.v1.RemoveJob
+	78,  // 41: farm.v1.Call.keep_receipt:type_name -> farm.v1.Receipt
+	79,  // 42: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
+	75,  // 43: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
+	76,  // 44: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
+	80,  // 45: farm.v1.Call.status:type_name -> farm.v1.GetStatus
 	37,  // 46: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
 	38,  // 47: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
 	16,  // 48: farm.v1.Call.retry_task:type_name -> farm.v1.RetryTask
@@ -24463,337 +24771,343 @@ var file_farm_proto_depIdxs = []int32{
 	29,  // 57: farm.v1.Call.read_object:type_name -> farm.v1.ReadObject
 	34,  // 58: farm.v1.Call.get_deployment:type_name -> farm.v1.GetDeployment
 	35,  // 59: farm.v1.Call.remove_deployment:type_name -> farm.v1.RemoveDeployment
-	79,  // 60: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
-	80,  // 61: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
+	81,  // 60: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
+	82,  // 61: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
 	18,  // 62: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	212, // 63: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	213, // 64: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	215, // 65: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	217, // 66: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
-	216, // 67: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
-	218, // 68: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	221, // 69: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	222, // 70: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	223, // 71: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	224, // 72: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
-	133, // 73: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
-	134, // 74: farm.v1.Call.unpause:type_name -> farm.v1.Unpause
+	214, // 63: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	215, // 64: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	217, // 65: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	219, // 66: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
+	218, // 67: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
+	220, // 68: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	223, // 69: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	224, // 70: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	225, // 71: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	226, // 72: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	135, // 73: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
+	136, // 74: farm.v1.Call.unpause:type_name -> farm.v1.Unpause
 	10,  // 75: farm.v1.Reply.error:type_name -> farm.v1.Error
-	81,  // 76: farm.v1.Reply.task:type_name -> farm.v1.Task
-	89,  // 77: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
-	98,  // 78: farm.v1.Reply.overview:type_name -> farm.v1.Overview
-	103, // 79: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
-	106, // 80: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
-	108, // 81: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
-	93,  // 82: farm.v1.Reply.activity:type_name -> farm.v1.Activity
-	95,  // 83: farm.v1.Reply.call_counts:type_name -> farm.v1.CallCounts
-	118, // 84: farm.v1.Reply.messages:type_name -> farm.v1.MessageList
-	235, // 85: farm.v1.Reply.step:type_name -> farm.v1.Step
-	236, // 86: farm.v1.Reply.loops:type_name -> farm.v1.LoopList
-	112, // 87: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	198, // 88: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
-	113, // 89: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
-	114, // 90: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
-	115, // 91: farm.v1.Reply.history:type_name -> farm.v1.History
+	83,  // 76: farm.v1.Reply.task:type_name -> farm.v1.Task
+	91,  // 77: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
+	100, // 78: farm.v1.Reply.overview:type_name -> farm.v1.Overview
+	105, // 79: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
+	108, // 80: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
+	110, // 81: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
+	95,  // 82: farm.v1.Reply.activity:type_name -> farm.v1.Activity
+	97,  // 83: farm.v1.Reply.call_counts:type_name -> farm.v1.CallCounts
+	120, // 84: farm.v1.Reply.messages:type_name -> farm.v1.MessageList
+	237, // 85: farm.v1.Reply.step:type_name -> farm.v1.Step
+	238, // 86: farm.v1.Reply.loops:type_name -> farm.v1.LoopList
+	114, // 87: farm.v1.Reply.variable:type_name -> farm.v1.Variable
+	200, // 88: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	115, // 89: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
+	116, // 90: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
+	117, // 91: farm.v1.Reply.history:type_name -> farm.v1.History
 	62,  // 92: farm.v1.Reply.findings:type_name -> farm.v1.Findings
-	121, // 93: farm.v1.Reply.job:type_name -> farm.v1.Job
-	126, // 94: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
-	87,  // 95: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
-	76,  // 96: farm.v1.Reply.receipt:type_name -> farm.v1.Receipt
-	127, // 97: farm.v1.Reply.status:type_name -> farm.v1.Status
+	123, // 93: farm.v1.Reply.job:type_name -> farm.v1.Job
+	128, // 94: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
+	89,  // 95: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
+	78,  // 96: farm.v1.Reply.receipt:type_name -> farm.v1.Receipt
+	129, // 97: farm.v1.Reply.status:type_name -> farm.v1.Status
 	40,  // 98: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
 	21,  // 99: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
 	22,  // 100: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
 	27,  // 101: farm.v1.Reply.deployment:type_name -> farm.v1.Deployment
 	31,  // 102: farm.v1.Reply.deployments:type_name -> farm.v1.DeploymentList
-	144, // 103: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
+	146, // 103: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
 	19,  // 104: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	210, // 105: farm.v1.Reply.security:type_name -> farm.v1.Security
-	214, // 106: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	219, // 107: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	212, // 105: farm.v1.Reply.security:type_name -> farm.v1.Security
+	216, // 106: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	221, // 107: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
 	0,   // 108: farm.v1.Error.code:type_name -> farm.v1.Code
 	1,   // 109: farm.v1.Error.reason:type_name -> farm.v1.Reason
 	11,  // 110: farm.v1.Error.replay:type_name -> farm.v1.Replay
-	237, // 111: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	239, // 111: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
 	50,  // 112: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	238, // 113: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
-	90,  // 114: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
+	240, // 113: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	92,  // 114: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
 	13,  // 115: farm.v1.Work.named:type_name -> farm.v1.NamedFile
 	2,   // 116: farm.v1.Work.leftovers:type_name -> farm.v1.Leftovers
 	4,   // 117: farm.v1.NamedFile.scope:type_name -> farm.v1.NamedFile.Scope
 	12,  // 118: farm.v1.Submit.work:type_name -> farm.v1.Work
 	36,  // 119: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	239, // 120: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
-	169, // 121: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
+	241, // 120: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
+	171, // 121: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
 	2,   // 122: farm.v1.Submit.leftovers:type_name -> farm.v1.Leftovers
-	20,  // 123: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
-	10,  // 124: farm.v1.Refusal.error:type_name -> farm.v1.Error
-	15,  // 125: farm.v1.Schedule.task:type_name -> farm.v1.Submit
-	21,  // 126: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
-	21,  // 127: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
-	15,  // 128: farm.v1.Deployment.program:type_name -> farm.v1.Submit
-	27,  // 129: farm.v1.Deployment.earlier:type_name -> farm.v1.Deployment
-	28,  // 130: farm.v1.Deployment.signatures:type_name -> farm.v1.Signature
-	27,  // 131: farm.v1.DeploymentList.deployments:type_name -> farm.v1.Deployment
-	27,  // 132: farm.v1.Deploy.deployment:type_name -> farm.v1.Deployment
-	32,  // 133: farm.v1.Deploy.others:type_name -> farm.v1.Deploy
-	39,  // 134: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
-	39,  // 135: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
-	41,  // 136: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
-	39,  // 137: farm.v1.Queue.rate:type_name -> farm.v1.Rate
-	39,  // 138: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
-	42,  // 139: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	168, // 140: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	51,  // 141: farm.v1.SetKey.prepared:type_name -> farm.v1.PreparedItem
-	168, // 142: farm.v1.PreparedItem.item:type_name -> farm.v1.Manifest
-	167, // 143: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
-	60,  // 144: farm.v1.ImportNamespace.timers:type_name -> farm.v1.RestoredTimer
-	168, // 145: farm.v1.ImportNamespace.receipts:type_name -> farm.v1.Manifest
-	15,  // 146: farm.v1.RestoredTimer.task:type_name -> farm.v1.Submit
-	63,  // 147: farm.v1.Findings.findings:type_name -> farm.v1.Finding
-	65,  // 148: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	240, // 149: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
-	169, // 150: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
-	241, // 151: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
-	67,  // 152: farm.v1.JobSpec.here:type_name -> farm.v1.Here
-	2,   // 153: farm.v1.JobSpec.leftovers:type_name -> farm.v1.Leftovers
-	66,  // 154: farm.v1.JobSpec.signature:type_name -> farm.v1.JobSignature
-	68,  // 155: farm.v1.Here.folder:type_name -> farm.v1.FileID
-	68,  // 156: farm.v1.Here.mark:type_name -> farm.v1.FileID
-	83,  // 157: farm.v1.Task.error:type_name -> farm.v1.TaskError
-	130, // 158: farm.v1.Task.cautions:type_name -> farm.v1.Cautions
-	86,  // 159: farm.v1.Task.failed:type_name -> farm.v1.InputError
-	86,  // 160: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	168, // 161: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	168, // 162: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
-	149, // 163: farm.v1.Task.progress:type_name -> farm.v1.Progress
-	82,  // 164: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
-	15,  // 165: farm.v1.Task.options:type_name -> farm.v1.Submit
-	168, // 166: farm.v1.Task.files:type_name -> farm.v1.Manifest
-	242, // 167: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
-	13,  // 168: farm.v1.Task.named:type_name -> farm.v1.NamedFile
-	14,  // 169: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
-	85,  // 170: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
-	83,  // 171: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
-	160, // 172: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
-	83,  // 173: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
-	86,  // 174: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
-	86,  // 175: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	168, // 176: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
-	14,  // 177: farm.v1.Outcome.left:type_name -> farm.v1.LeftFiles
-	85,  // 178: farm.v1.Outcome.slow:type_name -> farm.v1.SlowStep
-	83,  // 179: farm.v1.InputError.error:type_name -> farm.v1.TaskError
-	88,  // 180: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
-	83,  // 181: farm.v1.Failure.error:type_name -> farm.v1.TaskError
-	81,  // 182: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
-	90,  // 183: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
-	48,  // 184: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
-	81,  // 185: farm.v1.Activity.timers:type_name -> farm.v1.Task
-	81,  // 186: farm.v1.Activity.unfinished:type_name -> farm.v1.Task
-	81,  // 187: farm.v1.Activity.latest:type_name -> farm.v1.Task
-	81,  // 188: farm.v1.Activity.failed:type_name -> farm.v1.Task
-	96,  // 189: farm.v1.CallCounts.methods:type_name -> farm.v1.MethodCounts
-	243, // 190: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
-	99,  // 191: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
-	100, // 192: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
-	100, // 193: farm.v1.Overview.unheard:type_name -> farm.v1.FailureGroup
-	100, // 194: farm.v1.Overview.unconfirmed:type_name -> farm.v1.FailureGroup
-	100, // 195: farm.v1.Overview.awaited:type_name -> farm.v1.FailureGroup
-	100, // 196: farm.v1.Overview.owed:type_name -> farm.v1.FailureGroup
-	101, // 197: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
-	100, // 198: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
-	123, // 199: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
-	104, // 200: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
-	160, // 201: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
-	12,  // 202: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	244, // 203: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	169, // 204: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
-	109, // 205: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
-	110, // 206: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	168, // 207: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
-	114, // 208: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
-	119, // 209: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
-	120, // 210: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	167, // 211: farm.v1.Namespace.stored:type_name -> farm.v1.Item
-	116, // 212: farm.v1.History.versions:type_name -> farm.v1.Version
-	81,  // 213: farm.v1.MessageList.failed:type_name -> farm.v1.Task
-	245, // 214: farm.v1.MessageList.stored_rounds:type_name -> farm.v1.MessageList.StoredRoundsEntry
-	81,  // 215: farm.v1.MessageList.with_files:type_name -> farm.v1.Task
-	65,  // 216: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
-	75,  // 217: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
-	124, // 218: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
-	123, // 219: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
-	122, // 220: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
-	121, // 221: farm.v1.Job.stages:type_name -> farm.v1.Job
-	66,  // 222: farm.v1.Job.signature:type_name -> farm.v1.JobSignature
-	121, // 223: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	135, // 224: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	144, // 225: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	41,  // 226: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	210, // 227: farm.v1.Status.security:type_name -> farm.v1.Security
-	131, // 228: farm.v1.Status.problems:type_name -> farm.v1.Problem
-	128, // 229: farm.v1.Status.retention:type_name -> farm.v1.Retention
-	129, // 230: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
-	143, // 231: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	200, // 232: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	132, // 233: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
-	136, // 234: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
-	159, // 235: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
-	159, // 236: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
-	145, // 237: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
-	148, // 238: farm.v1.Event.output:type_name -> farm.v1.Output
-	149, // 239: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	81,  // 240: farm.v1.Event.task:type_name -> farm.v1.Task
-	158, // 241: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	165, // 242: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	164, // 243: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	164, // 244: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	148, // 245: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	149, // 246: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	157, // 247: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	153, // 248: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
-	155, // 249: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	152, // 250: farm.v1.FromWorker.idle_drafts:type_name -> farm.v1.DraftName
-	151, // 251: farm.v1.FromWorker.pieces:type_name -> farm.v1.WavePiece
-	183, // 252: farm.v1.FromWorker.product_requests:type_name -> farm.v1.ProductRequest
-	168, // 253: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
-	10,  // 254: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	168, // 255: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
-	156, // 256: farm.v1.Use.shortages:type_name -> farm.v1.SlotShortage
-	164, // 257: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	164, // 258: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	159, // 259: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	246, // 260: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	3,   // 261: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	167, // 262: farm.v1.Complete.put:type_name -> farm.v1.Item
-	84,  // 263: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	15,  // 264: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	188, // 265: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
-	189, // 266: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
-	194, // 267: farm.v1.Complete.access:type_name -> farm.v1.Access
-	166, // 268: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	168, // 269: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	160, // 270: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	168, // 271: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	168, // 272: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	170, // 273: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	168, // 274: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	168, // 275: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	168, // 276: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	10,  // 277: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	10,  // 278: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	10,  // 279: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	178, // 280: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	179, // 281: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	180, // 282: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	164, // 283: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	164, // 284: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	164, // 285: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	164, // 286: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	154, // 287: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	179, // 288: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	152, // 289: farm.v1.Instruction.dropped_draft:type_name -> farm.v1.DraftName
-	151, // 290: farm.v1.Instruction.piece:type_name -> farm.v1.WavePiece
-	184, // 291: farm.v1.Instruction.products:type_name -> farm.v1.ProductReply
-	65,  // 292: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	190, // 293: farm.v1.Assign.load:type_name -> farm.v1.Load
-	191, // 294: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	168, // 295: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	186, // 296: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	187, // 297: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
-	159, // 298: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	169, // 299: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	185, // 300: farm.v1.Assign.step:type_name -> farm.v1.StepPlace
-	181, // 301: farm.v1.Assign.feeds:type_name -> farm.v1.Feed
-	181, // 302: farm.v1.Assign.further:type_name -> farm.v1.Feed
-	182, // 303: farm.v1.Feed.products:type_name -> farm.v1.ProductRange
-	83,  // 304: farm.v1.ProductRange.error:type_name -> farm.v1.TaskError
-	84,  // 305: farm.v1.ProductRange.results:type_name -> farm.v1.Outcome
-	168, // 306: farm.v1.ProductRange.large_result:type_name -> farm.v1.Manifest
-	168, // 307: farm.v1.ProductRange.files:type_name -> farm.v1.Manifest
-	182, // 308: farm.v1.ProductReply.products:type_name -> farm.v1.ProductRange
-	168, // 309: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	167, // 310: farm.v1.Load.items:type_name -> farm.v1.Item
-	192, // 311: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	164, // 312: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	193, // 313: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	167, // 314: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	193, // 315: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	195, // 316: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	50,  // 317: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	167, // 318: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	194, // 319: farm.v1.Commit.access:type_name -> farm.v1.Access
-	49,  // 320: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	193, // 321: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	193, // 322: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	199, // 323: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	112, // 324: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	10,  // 325: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	200, // 326: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	200, // 327: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	10,  // 328: farm.v1.StoreLoopsReply.error:type_name -> farm.v1.Error
-	10,  // 329: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	211, // 330: farm.v1.Security.token:type_name -> farm.v1.Token
-	211, // 331: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	211, // 332: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	220, // 333: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	15,  // 334: farm.v1.OpenStep.task:type_name -> farm.v1.Submit
-	5,   // 335: farm.v1.ChangeStep.change:type_name -> farm.v1.ChangeStep.Change
-	230, // 336: farm.v1.GetStep.journal:type_name -> farm.v1.JournalQuery
-	232, // 337: farm.v1.LoopJournal.output:type_name -> farm.v1.LoopEntry
-	233, // 338: farm.v1.LoopJournal.files:type_name -> farm.v1.LoopFiles
-	168, // 339: farm.v1.LoopFiles.files:type_name -> farm.v1.Manifest
-	232, // 340: farm.v1.Step.warnings:type_name -> farm.v1.LoopEntry
-	231, // 341: farm.v1.Step.journal:type_name -> farm.v1.LoopJournal
-	247, // 342: farm.v1.Step.obstacles:type_name -> farm.v1.Step.ObstaclesEntry
-	81,  // 343: farm.v1.Step.failed:type_name -> farm.v1.Task
-	235, // 344: farm.v1.LoopList.loops:type_name -> farm.v1.Step
-	235, // 345: farm.v1.LoopList.finished:type_name -> farm.v1.Step
-	6,   // 346: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	8,   // 347: farm.v1.Farm.One:input_type -> farm.v1.Call
-	146, // 348: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	225, // 349: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	150, // 350: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	161, // 351: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	163, // 352: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	171, // 353: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	173, // 354: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	175, // 355: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	137, // 356: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
-	175, // 357: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
-	139, // 358: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
-	141, // 359: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
-	201, // 360: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	202, // 361: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	206, // 362: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	203, // 363: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	204, // 364: farm.v1.Peers.StoreLoops:input_type -> farm.v1.StoreLoopsRequest
-	208, // 365: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	7,   // 366: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	9,   // 367: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	147, // 368: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	226, // 369: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	177, // 370: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	162, // 371: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	163, // 372: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	172, // 373: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	174, // 374: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	176, // 375: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	138, // 376: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
-	176, // 377: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
-	140, // 378: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
-	142, // 379: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
-	135, // 380: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	207, // 381: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	207, // 382: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	207, // 383: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	205, // 384: farm.v1.Peers.StoreLoops:output_type -> farm.v1.StoreLoopsReply
-	209, // 385: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	366, // [366:386] is the sub-list for method output_type
-	346, // [346:366] is the sub-list for method input_type
-	346, // [346:346] is the sub-list for extension type_name
-	346, // [346:346] is the sub-list for extension extendee
-	0,   // [0:346] is the sub-list for field type_name
+	65,  // 123: farm.v1.Submit.members:type_name -> farm.v1.Members
+	20,  // 124: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
+	10,  // 125: farm.v1.Refusal.error:type_name -> farm.v1.Error
+	15,  // 126: farm.v1.Schedule.task:type_name -> farm.v1.Submit
+	21,  // 127: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
+	21,  // 128: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
+	15,  // 129: farm.v1.Deployment.program:type_name -> farm.v1.Submit
+	27,  // 130: farm.v1.Deployment.earlier:type_name -> farm.v1.Deployment
+	28,  // 131: farm.v1.Deployment.signatures:type_name -> farm.v1.Signature
+	27,  // 132: farm.v1.DeploymentList.deployments:type_name -> farm.v1.Deployment
+	27,  // 133: farm.v1.Deploy.deployment:type_name -> farm.v1.Deployment
+	32,  // 134: farm.v1.Deploy.others:type_name -> farm.v1.Deploy
+	39,  // 135: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
+	39,  // 136: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
+	41,  // 137: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
+	39,  // 138: farm.v1.Queue.rate:type_name -> farm.v1.Rate
+	39,  // 139: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
+	42,  // 140: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
+	170, // 141: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	51,  // 142: farm.v1.SetKey.prepared:type_name -> farm.v1.PreparedItem
+	170, // 143: farm.v1.PreparedItem.item:type_name -> farm.v1.Manifest
+	169, // 144: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	60,  // 145: farm.v1.ImportNamespace.timers:type_name -> farm.v1.RestoredTimer
+	170, // 146: farm.v1.ImportNamespace.receipts:type_name -> farm.v1.Manifest
+	15,  // 147: farm.v1.RestoredTimer.task:type_name -> farm.v1.Submit
+	63,  // 148: farm.v1.Findings.findings:type_name -> farm.v1.Finding
+	67,  // 149: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
+	92,  // 150: farm.v1.Members.ranges:type_name -> farm.v1.InputRange
+	170, // 151: farm.v1.PassedFiles.bundle:type_name -> farm.v1.Manifest
+	242, // 152: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	171, // 153: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
+	243, // 154: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
+	69,  // 155: farm.v1.JobSpec.here:type_name -> farm.v1.Here
+	2,   // 156: farm.v1.JobSpec.leftovers:type_name -> farm.v1.Leftovers
+	68,  // 157: farm.v1.JobSpec.signature:type_name -> farm.v1.JobSignature
+	70,  // 158: farm.v1.Here.folder:type_name -> farm.v1.FileID
+	70,  // 159: farm.v1.Here.mark:type_name -> farm.v1.FileID
+	85,  // 160: farm.v1.Task.error:type_name -> farm.v1.TaskError
+	132, // 161: farm.v1.Task.cautions:type_name -> farm.v1.Cautions
+	88,  // 162: farm.v1.Task.failed:type_name -> farm.v1.InputError
+	88,  // 163: farm.v1.Task.missing:type_name -> farm.v1.InputError
+	170, // 164: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	170, // 165: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	151, // 166: farm.v1.Task.progress:type_name -> farm.v1.Progress
+	84,  // 167: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
+	15,  // 168: farm.v1.Task.options:type_name -> farm.v1.Submit
+	170, // 169: farm.v1.Task.files:type_name -> farm.v1.Manifest
+	244, // 170: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
+	13,  // 171: farm.v1.Task.named:type_name -> farm.v1.NamedFile
+	14,  // 172: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
+	87,  // 173: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
+	66,  // 174: farm.v1.Task.passed:type_name -> farm.v1.PassedFiles
+	85,  // 175: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
+	162, // 176: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
+	85,  // 177: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
+	88,  // 178: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
+	88,  // 179: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
+	170, // 180: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	14,  // 181: farm.v1.Outcome.left:type_name -> farm.v1.LeftFiles
+	87,  // 182: farm.v1.Outcome.slow:type_name -> farm.v1.SlowStep
+	85,  // 183: farm.v1.InputError.error:type_name -> farm.v1.TaskError
+	90,  // 184: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
+	85,  // 185: farm.v1.Failure.error:type_name -> farm.v1.TaskError
+	83,  // 186: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
+	92,  // 187: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
+	48,  // 188: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
+	83,  // 189: farm.v1.Activity.timers:type_name -> farm.v1.Task
+	83,  // 190: farm.v1.Activity.unfinished:type_name -> farm.v1.Task
+	83,  // 191: farm.v1.Activity.latest:type_name -> farm.v1.Task
+	83,  // 192: farm.v1.Activity.failed:type_name -> farm.v1.Task
+	98,  // 193: farm.v1.CallCounts.methods:type_name -> farm.v1.MethodCounts
+	245, // 194: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	101, // 195: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
+	102, // 196: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
+	102, // 197: farm.v1.Overview.unheard:type_name -> farm.v1.FailureGroup
+	102, // 198: farm.v1.Overview.unconfirmed:type_name -> farm.v1.FailureGroup
+	102, // 199: farm.v1.Overview.awaited:type_name -> farm.v1.FailureGroup
+	102, // 200: farm.v1.Overview.owed:type_name -> farm.v1.FailureGroup
+	103, // 201: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
+	102, // 202: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
+	125, // 203: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
+	106, // 204: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
+	162, // 205: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
+	12,  // 206: farm.v1.TaskWork.work:type_name -> farm.v1.Work
+	246, // 207: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	171, // 208: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
+	111, // 209: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
+	112, // 210: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
+	170, // 211: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	116, // 212: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
+	121, // 213: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
+	122, // 214: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
+	169, // 215: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	118, // 216: farm.v1.History.versions:type_name -> farm.v1.Version
+	83,  // 217: farm.v1.MessageList.failed:type_name -> farm.v1.Task
+	247, // 218: farm.v1.MessageList.stored_rounds:type_name -> farm.v1.MessageList.StoredRoundsEntry
+	83,  // 219: farm.v1.MessageList.with_files:type_name -> farm.v1.Task
+	67,  // 220: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
+	77,  // 221: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
+	126, // 222: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
+	125, // 223: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
+	124, // 224: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
+	123, // 225: farm.v1.Job.stages:type_name -> farm.v1.Job
+	68,  // 226: farm.v1.Job.signature:type_name -> farm.v1.JobSignature
+	123, // 227: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	137, // 228: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	146, // 229: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	41,  // 230: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	212, // 231: farm.v1.Status.security:type_name -> farm.v1.Security
+	133, // 232: farm.v1.Status.problems:type_name -> farm.v1.Problem
+	130, // 233: farm.v1.Status.retention:type_name -> farm.v1.Retention
+	131, // 234: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
+	145, // 235: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	202, // 236: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	134, // 237: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
+	138, // 238: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
+	161, // 239: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	161, // 240: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	147, // 241: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
+	150, // 242: farm.v1.Event.output:type_name -> farm.v1.Output
+	151, // 243: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	83,  // 244: farm.v1.Event.task:type_name -> farm.v1.Task
+	160, // 245: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	167, // 246: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	166, // 247: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	166, // 248: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	150, // 249: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	151, // 250: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	159, // 251: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	155, // 252: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	157, // 253: farm.v1.FromWorker.use:type_name -> farm.v1.Use
+	154, // 254: farm.v1.FromWorker.idle_drafts:type_name -> farm.v1.DraftName
+	153, // 255: farm.v1.FromWorker.pieces:type_name -> farm.v1.WavePiece
+	185, // 256: farm.v1.FromWorker.product_requests:type_name -> farm.v1.ProductRequest
+	170, // 257: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
+	10,  // 258: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	170, // 259: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
+	158, // 260: farm.v1.Use.shortages:type_name -> farm.v1.SlotShortage
+	166, // 261: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	166, // 262: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	161, // 263: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	248, // 264: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	3,   // 265: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	169, // 266: farm.v1.Complete.put:type_name -> farm.v1.Item
+	86,  // 267: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	15,  // 268: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	190, // 269: farm.v1.Complete.timers:type_name -> farm.v1.TimerChange
+	191, // 270: farm.v1.Complete.misfits:type_name -> farm.v1.Misfit
+	196, // 271: farm.v1.Complete.access:type_name -> farm.v1.Access
+	168, // 272: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	170, // 273: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	162, // 274: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	170, // 275: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	66,  // 276: farm.v1.Complete.passed:type_name -> farm.v1.PassedFiles
+	170, // 277: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	172, // 278: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	170, // 279: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	170, // 280: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	170, // 281: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	10,  // 282: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	10,  // 283: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	10,  // 284: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	180, // 285: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	181, // 286: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	182, // 287: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	166, // 288: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	166, // 289: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	166, // 290: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	166, // 291: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	156, // 292: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	181, // 293: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	154, // 294: farm.v1.Instruction.dropped_draft:type_name -> farm.v1.DraftName
+	153, // 295: farm.v1.Instruction.piece:type_name -> farm.v1.WavePiece
+	186, // 296: farm.v1.Instruction.products:type_name -> farm.v1.ProductReply
+	67,  // 297: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	192, // 298: farm.v1.Assign.load:type_name -> farm.v1.Load
+	193, // 299: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	170, // 300: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	188, // 301: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	189, // 302: farm.v1.Assign.replies_to:type_name -> farm.v1.RequestEnd
+	161, // 303: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	171, // 304: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	187, // 305: farm.v1.Assign.step:type_name -> farm.v1.StepPlace
+	183, // 306: farm.v1.Assign.feeds:type_name -> farm.v1.Feed
+	183, // 307: farm.v1.Assign.further:type_name -> farm.v1.Feed
+	184, // 308: farm.v1.Feed.products:type_name -> farm.v1.ProductRange
+	85,  // 309: farm.v1.ProductRange.error:type_name -> farm.v1.TaskError
+	86,  // 310: farm.v1.ProductRange.results:type_name -> farm.v1.Outcome
+	170, // 311: farm.v1.ProductRange.large_result:type_name -> farm.v1.Manifest
+	170, // 312: farm.v1.ProductRange.files:type_name -> farm.v1.Manifest
+	66,  // 313: farm.v1.ProductRange.passed:type_name -> farm.v1.PassedFiles
+	184, // 314: farm.v1.ProductReply.products:type_name -> farm.v1.ProductRange
+	170, // 315: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	169, // 316: farm.v1.Load.items:type_name -> farm.v1.Item
+	194, // 317: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	166, // 318: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	195, // 319: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	169, // 320: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	195, // 321: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	197, // 322: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	50,  // 323: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	169, // 324: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	196, // 325: farm.v1.Commit.access:type_name -> farm.v1.Access
+	49,  // 326: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	195, // 327: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	195, // 328: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	201, // 329: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	114, // 330: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	10,  // 331: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	202, // 332: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	202, // 333: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	10,  // 334: farm.v1.StoreLoopsReply.error:type_name -> farm.v1.Error
+	10,  // 335: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	213, // 336: farm.v1.Security.token:type_name -> farm.v1.Token
+	213, // 337: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	213, // 338: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	222, // 339: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	15,  // 340: farm.v1.OpenStep.task:type_name -> farm.v1.Submit
+	5,   // 341: farm.v1.ChangeStep.change:type_name -> farm.v1.ChangeStep.Change
+	232, // 342: farm.v1.GetStep.journal:type_name -> farm.v1.JournalQuery
+	234, // 343: farm.v1.LoopJournal.output:type_name -> farm.v1.LoopEntry
+	235, // 344: farm.v1.LoopJournal.files:type_name -> farm.v1.LoopFiles
+	170, // 345: farm.v1.LoopFiles.files:type_name -> farm.v1.Manifest
+	234, // 346: farm.v1.Step.warnings:type_name -> farm.v1.LoopEntry
+	233, // 347: farm.v1.Step.journal:type_name -> farm.v1.LoopJournal
+	249, // 348: farm.v1.Step.obstacles:type_name -> farm.v1.Step.ObstaclesEntry
+	83,  // 349: farm.v1.Step.failed:type_name -> farm.v1.Task
+	237, // 350: farm.v1.LoopList.loops:type_name -> farm.v1.Step
+	237, // 351: farm.v1.LoopList.finished:type_name -> farm.v1.Step
+	6,   // 352: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	8,   // 353: farm.v1.Farm.One:input_type -> farm.v1.Call
+	148, // 354: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	227, // 355: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	152, // 356: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	163, // 357: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	165, // 358: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	173, // 359: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	175, // 360: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	177, // 361: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	139, // 362: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
+	177, // 363: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
+	141, // 364: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
+	143, // 365: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
+	203, // 366: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	204, // 367: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	208, // 368: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	205, // 369: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	206, // 370: farm.v1.Peers.StoreLoops:input_type -> farm.v1.StoreLoopsRequest
+	210, // 371: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	7,   // 372: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	9,   // 373: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	149, // 374: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	228, // 375: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	179, // 376: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	164, // 377: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	165, // 378: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	174, // 379: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	176, // 380: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	178, // 381: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	140, // 382: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
+	178, // 383: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
+	142, // 384: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
+	144, // 385: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
+	137, // 386: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	209, // 387: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	209, // 388: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	209, // 389: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	207, // 390: farm.v1.Peers.StoreLoops:output_type -> farm.v1.StoreLoopsReply
+	211, // 391: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	372, // [372:392] is the sub-list for method output_type
+	352, // [352:372] is the sub-list for method input_type
+	352, // [352:352] is the sub-list for extension type_name
+	352, // [352:352] is the sub-list for extension extendee
+	0,   // [0:352] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -24912,16 +25226,16 @@ func file_farm_proto_init() {
 	}
 	file_farm_proto_msgTypes[32].OneofWrappers = []any{}
 	file_farm_proto_msgTypes[35].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[61].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[65].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[115].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[141].OneofWrappers = []any{
+	file_farm_proto_msgTypes[63].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[67].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[117].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[143].OneofWrappers = []any{
 		(*Event_State)(nil),
 		(*Event_Output)(nil),
 		(*Event_Progress)(nil),
 		(*Event_Task)(nil),
 	}
-	file_farm_proto_msgTypes[172].OneofWrappers = []any{
+	file_farm_proto_msgTypes[174].OneofWrappers = []any{
 		(*Instruction_Welcome)(nil),
 		(*Instruction_Assign)(nil),
 		(*Instruction_Settled)(nil),
@@ -24937,14 +25251,14 @@ func file_farm_proto_init() {
 		(*Instruction_Piece)(nil),
 		(*Instruction_Products)(nil),
 	}
-	file_farm_proto_msgTypes[195].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[197].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      6,
-			NumMessages:   242,
+			NumMessages:   244,
 			NumExtensions: 0,
 			NumServices:   7,
 		},

@@ -21,3 +21,8 @@ func (x *Work) KeepsFiles() bool {
 func (x *JobSpec) KeepsFiles() bool {
 	return x.GetKeepFiles() || x.GetLeftovers() == Leftovers_LEFTOVERS_KEEP
 }
+
+// DiscardsFiles reports whether the user has chosen that the job keeps no created files.
+func (x *JobSpec) DiscardsFiles() bool {
+	return !x.GetKeepFiles() && x.GetLeftovers() == Leftovers_LEFTOVERS_DISCARD
+}

@@ -110,6 +110,8 @@ func specDifferences(oldBody, askedBody []byte) []string {
 		difference{"code", old.Source != asked.Source},
 		difference{"function", old.Call != asked.Call},
 		difference{"earlier jobs", !slices.Equal(earlierJobs(&old), earlierJobs(&asked))},
+		difference{"groups", shapeOf(&old) != shapeOf(&asked) || !slices.Equal(old.GroupBy, asked.GroupBy)},
+		difference{"choice of passing on files", old.PassFiles != asked.PassFiles},
 		difference{"fold", old.FoldNamespace != asked.FoldNamespace || old.FoldCall != asked.FoldCall},
 		difference{"arguments", bothHaveFoldArgs && !maps.Equal(old.FoldArgs, asked.FoldArgs)},
 		difference{"command line", !slices.Equal(old.Argv, asked.Argv)},

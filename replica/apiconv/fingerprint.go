@@ -8,9 +8,11 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/chunk"
+	"farm/internal/command/argv"
 	"farm/internal/work/kinds"
 	"farm/scheduler"
 	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // A fingerprint is a hash of everything that decides the result of a task. With --reuse, a task
@@ -63,7 +65,8 @@ func fingerprintOf(s *scheduler.State, cmd *record.Submit, req *api.Submit) (*re
 
 	// The fields that are cleared in forSum count in Declared instead.
 	forSum := comparedWork(work)
-	forDeclared := fmt.Appendf(nil, "%x %x %x %x", work.Declared, work.Env, spec.Here.GetEnv(), work.Input)
+	forSum.Input = argv.Select(work.Input, spec.ComparedColumns)
+	forDeclared := fmt.Appendf(nil, "%x %x %x %x", work.Declared, work.Env, spec.Here.GetEnv(), forSum.Input)
 	if inClientFolder {
 		forSum.Env, forSum.Input = nil, nil
 	}
@@ -75,6 +78,9 @@ func fingerprintOf(s *scheduler.State, cmd *record.Submit, req *api.Submit) (*re
 		fingerprint.Declared = chunk.HashOf(forDeclared)
 	}
 
+	if req.CachedSince > 0 && s.Level >= since.CachedResults {
+		fingerprint.Terms.CachedSince = req.CachedSince - s.Shift // from the calendar to log time
+	}
 	encodedWork, err := proto.MarshalOptions{Deterministic: true}.Marshal(forSum)
 	if err != nil {
 		return nil, err
@@ -105,12 +111,12 @@ func comparedSpec(spec *api.JobSpec, kind *kinds.Kind) *api.JobSpec {
 	switch {
 	case spec.Here != nil:
 		return &api.JobSpec{Here: &api.Here{Folder: spec.Here.Folder, Host: spec.Here.Host}}
-	case kind.Name == kinds.Command:
+	case kind.Name == kinds.Command && !spec.PassFiles:
 		return nil
 	case spec.FoldCall != "": // a program encodes its result in the same way for all folds
-		return &api.JobSpec{Call: spec.Call, Strict: spec.Strict, FoldCall: "any"}
+		return &api.JobSpec{Call: spec.Call, Strict: spec.Strict, FoldCall: "any", PassFiles: spec.PassFiles}
 	}
-	return &api.JobSpec{Call: spec.Call, Strict: spec.Strict}
+	return &api.JobSpec{Call: spec.Call, Strict: spec.Strict, PassFiles: spec.PassFiles}
 }
 
 func reuseTerms(req *api.Submit) record.ReuseTerms {

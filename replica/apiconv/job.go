@@ -124,8 +124,9 @@ func jobWithSpec(job *record.Job) (desc *api.Job, spec *api.JobSpec) {
 			Kind: spec.Kind, Call: spec.Call, Handler: spec.Handler, Argv: spec.Argv, Parameters: spec.Parameters,
 			FoldCall: spec.FoldCall, Here: spec.Here, Attached: describeAttachmentSizes(job.Attached),
 			KeepFiles: spec.KeepFiles, KeepFailedFiles: spec.KeepFailedFiles, Leftovers: spec.Leftovers,
-			FileAttributes: spec.FileAttributes,
+			FileAttributes: spec.FileAttributes, ComparedColumns: spec.ComparedColumns,
 		}
+		desc.GroupBy = spec.GroupBy
 	}
 	return desc, spec
 }
@@ -199,7 +200,7 @@ func AddWork(s *scheduler.State, desc *api.Job) {
 		return
 	}
 	inspected := InspectedJob(job)
-	desc.Spec, desc.StoredBytes = inspected.Spec, inspected.StoredBytes
+	desc.Spec, desc.StoredBytes, desc.GroupBy = inspected.Spec, inspected.StoredBytes, inspected.GroupBy
 	if folder := desc.Spec.GetHere(); folder != nil {
 		folder.Env = nil // it can be large
 	}

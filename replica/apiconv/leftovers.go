@@ -54,3 +54,9 @@ func MarkDefaultFiles(s *scheduler.State, report *record.Complete, space uint64)
 		report.DefaultSpace = space
 	}
 }
+
+// DiscardsFiles reports whether the user has told a job not to keep its created files.
+func DiscardsFiles(job *record.Job) bool {
+	_, spec := jobWithSpec(job)
+	return spec.DiscardsFiles()
+}

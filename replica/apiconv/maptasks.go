@@ -41,7 +41,7 @@ func listMapTasks(req *api.ListMapTasks, by string) View {
 				desc = Task(task)
 				desc.Stdout, desc.Stderr, desc.StdoutEnd, desc.StderrEnd = nil, nil, nil, nil
 				addNamedFiles(desc, s, task, work, by)
-				size += len(task.Outcome) + len(desc.Files.GetHashes()) + len(desc.LargeResult.GetHashes())
+				size += len(task.Outcome) + len(desc.Files.GetHashes()) + len(desc.LargeResult.GetHashes()) + mapjob.PassedBytes(desc.Passed)
 			}
 			addInputs(desc, work)
 			desc.First = position

@@ -253,10 +253,13 @@ func ShowJob(id string) View {
 // reply is a conflict if that job has different work.
 func openJob(req *api.OpenJob) *Operation {
 	// The reply compares the existing job with the command, so both functions share it.
-	cmd := &record.OpenJob{ID: req.Id, Fold: req.Spec.GetFoldNamespace(), Earlier: earlierJobs(req.Spec)}
+	cmd := &record.OpenJob{ID: req.Id, Fold: req.Spec.GetFoldNamespace(), Earlier: earlierJobs(req.Spec), Shape: shapeOf(req.Spec)}
 	command := func(s *scheduler.State, _ int64) (record.Command, error) {
 		if err := completeOpenJob(cmd, req.Spec); err != nil {
 			return nil, err
+		}
+		if req.Spec.GetPassFiles() && s.Level < since.PassedFiles {
+			return nil, fmt.Errorf("stages can pass on files only from feature level %d on: upgrade all nodes", since.PassedFiles)
 		}
 		cmd.PlansFold = cmd.Ordered && s.Level >= since.PlannedFolds
 		return cmd, nil

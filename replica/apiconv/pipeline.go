@@ -1,11 +1,15 @@
 package apiconv
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 
 	"google.golang.org/protobuf/proto"
 
 	"farm/internal/api"
+	"farm/internal/chunk/transfer"
+	"farm/internal/work/mapjob"
 	"farm/scheduler"
 	"farm/scheduler/record"
 )
@@ -30,6 +34,69 @@ func earlierJobs(spec *api.JobSpec) (list []record.EarlierJob) {
 	add(record.FromEach, spec.GetFrom())
 	add(record.FromAll, spec.GetFromAll())
 	add(record.AfterAll, spec.GetAfter())
+	return list
+}
+
+// shapeOf returns how the inputs of a stage relate to those of its earlier jobs.
+func shapeOf(spec *api.JobSpec) record.Shape {
+	switch {
+	case len(spec.GetGroupBy()) > 0:
+		return record.Grouped
+	case spec.GetSpreads():
+		return record.Spread
+	}
+	return record.Paired
+}
+
+func membersOf(list []*api.Members) record.Members {
+	members := make(record.Members, len(list))
+	for i, inJob := range list {
+		for _, r := range inJob.GetRanges() {
+			members[i] = append(members[i], record.Span{First: r.GetFirst(), Count: r.GetCount()})
+		}
+	}
+	return members
+}
+
+func describeMembers(members record.Members) (list []*api.Members) {
+	for _, spans := range members {
+		inJob := &api.Members{}
+		for _, span := range spans {
+			inJob.Ranges = append(inJob.Ranges, &api.InputRange{First: span.First, Count: span.Count})
+		}
+		list = append(list, inJob)
+	}
+	return list
+}
+
+// PassedFiles converts the passed files of a report.
+func PassedFiles(list []*api.PassedFiles) (passed []record.PassedFiles, err error) {
+	if size := mapjob.PassedBytes(list); size > mapjob.MaxPassedBytes {
+		return nil, fmt.Errorf("the list of the passed files has %d bytes, the limit is %d", size, mapjob.MaxPassedBytes)
+	}
+	for _, files := range list {
+		bundle, err := transfer.DecodeManifest(cmp.Or(files.GetBundle(), &api.Manifest{}))
+		if err != nil {
+			return nil, err
+		}
+		converted := record.PassedFiles{Bundle: *bundle}
+		for _, name := range files.Without {
+			converted.Without = append(converted.Without, string(name))
+		}
+		passed = append(passed, converted)
+	}
+	return passed, nil
+}
+
+// DescribePassed returns the received files that a task passes on.
+func DescribePassed(task *record.Task) (list []*api.PassedFiles) {
+	for _, files := range task.Passed() {
+		described := &api.PassedFiles{Bundle: transfer.EncodeManifest(&files.Bundle)}
+		for _, name := range files.Without {
+			described.Without = append(described.Without, []byte(name))
+		}
+		list = append(list, described)
+	}
 	return list
 }
 
@@ -105,6 +172,9 @@ func PipelineRetries(s *scheduler.State, req *api.RetryJob, token *record.Token)
 	if job == nil || req.Resume {
 		return []*api.RetryJob{req}
 	}
+	if req.OnlyLater {
+		return laterRetries(s, job, token)
+	}
 	for _, member := range s.Pipelines.ToRetry(job, seenBy(token)) {
 		if member.ID == job.ID {
 			requests = append(requests, req)
@@ -121,4 +191,32 @@ func PipelineRetries(s *scheduler.State, req *api.RetryJob, token *record.Token)
 		requests = append(requests, request)
 	}
 	return requests
+}
+
+// laterRetries returns the requests that bring back what the later stages of a job have skipped.
+func laterRetries(s *scheduler.State, job *record.Job, token *record.Token) (requests []*api.RetryJob) {
+	follows := map[string]bool{job.ID: true}
+	for _, member := range s.Pipelines.ToRetry(job, seenBy(token)) {
+		if !slices.ContainsFunc(member.EarlierJobs(), func(earlier record.EarlierJob) bool { return follows[earlier.ID] }) {
+			continue
+		}
+		follows[member.ID] = true
+		if member.Stage.Skipped > 0 && !member.LacksEnd() {
+			requests = append(requests, &api.RetryJob{Id: member.ID, Round: member.Round + 1, OnlySkipped: true})
+		}
+	}
+	return requests
+}
+
+// FollowedJobs returns the jobs of some retried tasks, as far as later stages need these jobs.
+func FollowedJobs(s *scheduler.State, taskIDs []string) (jobs []string) {
+	for _, id := range taskIDs {
+		if !s.Pipelines.HoldsTask(id) {
+			continue
+		}
+		if task := s.Task(id); task != nil && task.State != record.Failed && !slices.Contains(jobs, task.Job) {
+			jobs = append(jobs, task.Job)
+		}
+	}
+	return jobs
 }

@@ -74,6 +74,9 @@ func (r *Retry) NextSteps(s *scheduler.State) (steps []*record.Replace, done boo
 	}
 	tasks, done := r.nextTasks(s, job)
 	for _, task := range tasks {
+		if req.OnlySkipped && !task.OnlySkipped() && !job.Resuming {
+			continue
+		}
 		cmds, err := retryCommands(s, req, job, task)
 		if err != nil {
 			return nil, true, ErrorReply(api.Code_INVALID, "%v", err).Error

@@ -1,6 +1,7 @@
 package apiconv
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	"farm/internal/work/taskopts"
 	"farm/scheduler"
 	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // This file converts a submission into the command Submit, and the options of a task back into a
@@ -56,6 +58,10 @@ func Submit(req *api.Submit) (*record.Submit, error) {
 			return nil, err
 		}
 	}
+	if len(req.Members) > 0 {
+		cmd.Options = cmp.Or(cmd.Options, &record.TaskOptions{})
+		cmd.Options.SetMembers(membersOf(req.Members))
+	}
 	if req.Job != "" {
 		cmd.Inputs = uint64(max(mapjob.InputCount(req.Work), 1)) // a task without a list of inputs counts as one
 	}
@@ -82,6 +88,10 @@ func AddMapSpan(s *scheduler.State, cmd *record.Submit, work *api.Work) {
 	if takesResults {
 		cmd.Options.Needs = kinds.WithLevel(cmd.Options.Needs, kinds.ProductsLevel)
 	}
+	// A worker of release 0.12 would lack the passed files of the earlier jobs.
+	if takesResults && s.Level >= since.PassedFiles && cmd.Options.WorkKind().Has(kinds.Bundles) {
+		cmd.Options.Needs = kinds.WithLevel(cmd.Options.Needs, kinds.GroupsLevel)
+	}
 }
 
 // A copier copies the options of taskopts.Table between two structs, from its second type to its
@@ -103,6 +113,7 @@ func requestOf(opts *record.TaskOptions) *api.Submit {
 		fromOptions.Copy(req, opts)
 		req.Kind, req.Needs = opts.Work, opts.Needs
 		req.Unique = describeUniqueKey(opts.Unique)
+		req.Members = describeMembers(opts.Members())
 		addRequirements(req, opts.Requires)
 	}
 	return req

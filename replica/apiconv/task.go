@@ -82,7 +82,7 @@ func addOptions(desc *api.Task, task *record.Task) {
 		desc.NotBefore = opts.At
 	}
 	desc.Kind, desc.Needs, desc.Key = opts.Work, opts.Needs, opts.Key
-	desc.Files = transfer.EncodeManifest(task.OutputFiles())
+	desc.Files, desc.Passed = transfer.EncodeManifest(task.OutputFiles()), DescribePassed(task)
 	desc.ReusedFrom = task.ReusedFrom()
 	desc.Method, desc.DeploymentVersion = task.Method(), task.RanVersion()
 	desc.Timer, desc.RepliesTo, desc.Reply = task.Bindings()

@@ -32,7 +32,9 @@ const (
 	extPlansFold    = 38 // OpenJob.PlansFold
 	extFoldedTo     = 39 // Complete.FoldedTo
 	extRefolds      = 40 // Replace.Refolds
-	extNewest       = extRefolds
+	extShape        = 41 // OpenJob.Shape
+	extPassed       = 42 // Complete.Passed
+	extNewest       = extPassed
 )
 
 // decodeExtensible is like DecodeCommandOfType, but also accepts the type byte cmdExtended. An
@@ -199,6 +201,9 @@ func (c *Complete) appendExtension(b []byte) []byte {
 	if c.FoldedTo != 0 {
 		w.put(extFoldedTo, wire.AppendUint(nil, c.FoldedTo))
 	}
+	if len(c.Passed) > 0 {
+		w.put(extPassed, appendPassed(nil, c.Passed))
+	}
 	return w.out
 }
 
@@ -229,6 +234,9 @@ func (c *Complete) setExtension(tag uint64, value *wire.Reader) bool {
 	case extFoldedTo:
 		c.FoldedTo = value.Uint()
 		return c.FoldedTo != 0
+	case extPassed:
+		c.Passed = readPassed(value)
+		return len(c.Passed) > 0
 	default:
 		return false
 	}
@@ -243,16 +251,25 @@ func (c *OpenJob) appendExtension(b []byte) []byte {
 	if c.PlansFold {
 		w.put(extPlansFold, nil)
 	}
+	if c.Shape != Paired {
+		w.put(extShape, []byte{byte(c.Shape)})
+	}
 	return w.out
 }
 
 func (c *OpenJob) setExtension(tag uint64, value *wire.Reader) bool {
-	if tag != extEarlier {
+	switch tag {
+	case extEarlier:
+		c.Earlier = readEarlierJobs(value)
+		return len(c.Earlier) > 0
+	case extPlansFold:
 		c.PlansFold = true
-		return tag == extPlansFold
+		return true
+	case extShape:
+		c.Shape = Shape(value.Byte())
+		return c.Shape != Paired
 	}
-	c.Earlier = readEarlierJobs(value)
-	return len(c.Earlier) > 0
+	return false
 }
 
 func (c *Replace) appendExtension(b []byte) []byte {

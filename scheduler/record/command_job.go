@@ -24,6 +24,7 @@ type OpenJob struct {
 	// Earlier names the jobs that this job waits for or takes its inputs from. It makes the job a
 	// stage of a pipeline, and needs the level StagedJobs.
 	Earlier []EarlierJob
+	Shape   Shape // another one than Paired needs the level ShapedStages
 
 	// PlansFold gives an ordered and guarded job a FoldPlan. It needs the level PlannedFolds.
 	PlansFold bool

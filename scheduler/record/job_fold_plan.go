@@ -18,16 +18,21 @@ import (
 //
 // Second, a retry ends with the total of the plain loop. If the fold has passed an input that the
 // retry runs again, the job refolds: it folds nothing more until all its tasks have ended. Then a
-// chain of refold tasks resets the variables, and takes all results from the first position on.
+// chain of refold tasks resets the variables, and takes all results from the first position on. If
+// such a task fails, it takes half as many results, until it has only the one that is to blame. That
+// task fails for good, and the next one continues behind it.
 
 // FoldPlan is the state of an ordered fold that takes results by their positions.
 type FoldPlan struct {
 	// HasEffects is set if the fold has done more than change the variables that it declares. Folding
 	// the results again would repeat that.
 	HasEffects bool
-	SinglyTo   uint64 // the results before this position get fold tasks of their own
-	Refold     RefoldState
-	RefoldAt   uint64 // position of the next result for a refold task
+	// SinglyTo is the position up to which a task with further results has failed. The results before
+	// it get fold tasks of their own, or refold tasks with ever fewer results.
+	SinglyTo uint64
+	Refold   RefoldState
+	RefoldAt uint64 // position of the next result for a refold task
+	ResetAt  uint64 // position of the refold task that resets the variables; all earlier ones have failed
 }
 
 // RefoldState is the progress of a refold, in which a job's fold starts over.
@@ -44,7 +49,7 @@ const (
 func (j *Job) Refolds() bool { return j.Plan != nil && j.Plan.Refold != NoRefold }
 
 // StartOver makes the next refold task begin with the first result.
-func (p *FoldPlan) StartOver() { p.Refold, p.RefoldAt = RefoldDue, 0 }
+func (p *FoldPlan) StartOver() { *p = FoldPlan{HasEffects: p.HasEffects, Refold: RefoldDue} }
 
 // NeedsRefoldTask reports whether the time for the job's next refold task has come.
 func (j *Job) NeedsRefoldTask() bool {
@@ -52,10 +57,18 @@ func (j *Job) NeedsRefoldTask() bool {
 	return j.Refolds() && j.Plan.Refold == RefoldDue && hasEndedTasks && !j.Cancelled && !j.Stop.Reached
 }
 
+// RefoldsWith reports whether a task is the one with which the job's refold continues.
+func (j *Job) RefoldsWith(task *Task) bool {
+	return j.Plan != nil && j.Plan.Refold == RefoldRunning && task.IsRefold() && task.RefoldPosition() == j.Plan.RefoldAt
+}
+
 // AdvanceRefold records the success of a refold task that has come to a position.
-func (j *Job) AdvanceRefold(position uint64) {
+func (j *Job) AdvanceRefold(task *Task, position uint64) {
 	plan := j.Plan
-	if plan.Refold != RefoldRunning { // a further retry has made the job start over
+	if !j.RefoldsWith(task) {
+		// Either a further retry has made the job start over, or the task has failed earlier, and has
+		// now folded its result behind the others.
+		j.Progress.OutOfOrder = true
 		return
 	}
 	plan.Refold, plan.RefoldAt = RefoldDue, position
@@ -63,6 +76,17 @@ func (j *Job) AdvanceRefold(position uint64) {
 		plan.Refold, plan.RefoldAt = NoRefold, 0
 		j.Progress = FoldProgress{batch: j.Inputs} // the fold has passed every input, in their order
 	}
+}
+
+// SkipFailedRefold lets a refold continue behind a task that has failed for its only result.
+func (j *Job) SkipFailedRefold(task *Task) {
+	if task.State != Failed || !j.RefoldsWith(task) || j.Plan.SinglyTo != j.Plan.RefoldAt+1 || j.FoldFailed >= MaxVainFolds {
+		return
+	}
+	if j.Plan.ResetAt == j.Plan.RefoldAt {
+		j.Plan.ResetAt++
+	}
+	j.AdvanceRefold(task, j.Plan.RefoldAt+1)
 }
 
 // MergesFolds reports whether the job's fold task may take the results that wait behind its own. After
@@ -75,10 +99,17 @@ func (j *Job) MergesFolds() bool {
 // refoldMark follows the ID of the job's first task in the ID of a refold task.
 const refoldMark = "/again"
 
-// RefoldID returns the ID of a refold task. first is the ID of the job's first task, and number is
-// unique.
-func RefoldID(first string, number uint64) string {
-	return FoldID(fmt.Sprint(first, refoldMark, number))
+// RefoldID returns the ID of a refold task that begins at a position, such as "j.0/again17at500/fold".
+// first is the ID of the job's first task, and number is unique.
+func RefoldID(first string, number, position uint64) string {
+	return FoldID(fmt.Sprintf("%s%s%dat%d", first, refoldMark, number, position))
+}
+
+// RefoldPosition returns the position at which a refold task begins.
+func (t *Task) RefoldPosition() (position uint64) {
+	var number uint64
+	_, _ = fmt.Sscanf(strings.TrimPrefix(t.ID, t.FoldOf+refoldMark), "%dat%d", &number, &position) // RefoldID has made the ID
+	return position
 }
 
 // IsRefold reports whether the task is a refold task.
@@ -98,9 +129,17 @@ func (j *Job) RecordEffects(report *Complete, changed []string) {
 
 func (p *FoldPlan) append(b []byte) []byte {
 	b = wire.AppendUint(wire.AppendBool(b, p.HasEffects), p.SinglyTo)
-	return wire.AppendUint(append(b, byte(p.Refold)), p.RefoldAt)
+	b = wire.AppendUint(append(b, byte(p.Refold)), p.RefoldAt)
+	if p.ResetAt > 0 {
+		b = wire.AppendUint(b, p.ResetAt)
+	}
+	return b
 }
 
 func readFoldPlan(r *wire.Reader) *FoldPlan {
-	return &FoldPlan{HasEffects: r.Bool(), SinglyTo: r.Uint(), Refold: RefoldState(r.Byte()), RefoldAt: r.Uint()}
+	p := &FoldPlan{HasEffects: r.Bool(), SinglyTo: r.Uint(), Refold: RefoldState(r.Byte()), RefoldAt: r.Uint()}
+	if hasMore(r) {
+		p.ResetAt = r.Uint()
+	}
+	return p
 }

@@ -103,6 +103,7 @@ func (o *TaskOptions) Footprint() int {
 	if facts := o.Remarks.Get().ledger; facts != nil {
 		n += allocationMemory + TextMemory(facts.Author, facts.Variable, facts.SetID)
 	}
+	n += o.Members().SpanCount() * ElementMemory
 	if facts := o.Remarks.Get().stage; facts != nil {
 		n += allocationMemory + len(facts.Batches)*ElementMemory
 	}

@@ -43,6 +43,9 @@ type JobStage struct {
 	// the first job that has not succeeded.
 	Cause  string
 	Digest digest
+
+	Shape     Shape
+	Treatment Treatment
 	// LastBatch has, for each earlier job, the inputs of the task that the last search for a
 	// product has found. It only saves time, so no record has it.
 	LastBatch [MaxEarlierJobs]Span
@@ -54,12 +57,19 @@ func (s *JobStage) append(b []byte) []byte {
 	b = wire.AppendUint(b, s.SkippedTasks)
 	b = append(wire.AppendString(b, s.Cause), byte(s.Digest.State))
 	b = wire.AppendUint(wire.AppendUint(b, uint64(s.Digest.Job)), s.Digest.Position)
-	return wire.AppendBytes(b, s.Digest.Sum[:])
+	b = wire.AppendBytes(b, s.Digest.Sum[:])
+	if s.Shape != Paired || len(s.Treatment.byFeed) > 0 {
+		b = s.Treatment.append(append(b, byte(s.Shape)))
+	}
+	return b
 }
 
 func readStage(r *wire.Reader) *JobStage {
 	stage := &JobStage{Earlier: readEarlierJobs(r), Skipped: r.Uint(), SkippedTasks: r.Uint(), Cause: r.String()}
 	stage.Digest = digest{State: digestState(r.Byte()), Job: int(r.Uint()), Position: r.Uint(), Sum: readHash(r)}
+	if hasMore(r) {
+		stage.Shape, stage.Treatment = Shape(r.Byte()), readTreatment(r)
+	}
 	return stage
 }
 

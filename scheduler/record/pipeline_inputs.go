@@ -84,10 +84,11 @@ func (t *Task) OnlySkipped() bool { return t.State == Failed && t.StageFacts().o
 // earlier jobs lack results.
 func (t *Task) WasSkipped() bool { return t.verdictKind() == source.Skipped }
 
-// StageLookup is what a task of a stage has found in its earlier jobs. If Skip and Awaits are
+// StageLookup is what a task of a stage has found in its earlier jobs. If its three texts are
 // empty, the task has all that it can get.
 type StageLookup struct {
 	Skip, Awaits string     // the reason to skip the task, and the event for which it must wait
+	Refusal      string     // the reason why the task fails, although the earlier jobs have its results
 	Sum          chunk.Hash // of the products, if the task has a fingerprint
 	Facts        StageFacts // for the task, once it has its products
 	Cost         uint64     // for the work budget of the log entry
@@ -262,6 +263,9 @@ func (p *Product) HashAfter(sum chunk.Hash) chunk.Hash {
 	}
 	if files := task.OutputFiles(); files != nil {
 		b = files.AppendTo(b)
+	}
+	if passed := task.Passed(); passed != nil || decoded.LostLink {
+		b = wire.AppendBool(appendPassed(b, passed), decoded.LostLink)
 	}
 	sum = chunk.HashOf(b)
 	if task.Options.Folder() != "" { // its files are outside the farm, so each new run counts as a change

@@ -62,6 +62,9 @@ type Complete struct {
 	// DefaultSpace is not 0 if Files are kept only by default. It is the space for all such files,
 	// in bytes.
 	DefaultSpace uint64
+	// Passed has the received files that belong to the product of a stage's task. It needs the level
+	// PassedFiles.
+	Passed []PassedFiles
 	// Discarded needs the level AccountedFiles, unless it is zero.
 	Discarded DiscardedFiles
 	// Named is a hash of the states of the files that a command names, at the end of the attempt.

@@ -105,7 +105,7 @@ func PropertiesAllowed(what string, properties []string, limit int) Result {
 }
 
 // Clone copies the options of a command, whose bytes belong to the log. Of the RunState it copies
-// only the fields about rights, and of Sharing only the imports.
+// only the Members and the fields about rights, and of Sharing only the imports.
 func (o *TaskOptions) Clone() *TaskOptions {
 	copied := &TaskOptions{
 		Needs: slices.Clone(o.Needs), Queue: o.Queue, Key: o.Key, Timing: o.Timing.clone(), Span: o.Span,
@@ -114,6 +114,9 @@ func (o *TaskOptions) Clone() *TaskOptions {
 		Requires: o.Requires, Attached: o.Attached, Fingerprint: o.Fingerprint,
 	}
 	copied.Outsiders, copied.Confined, copied.Caller = o.Outsiders, o.Confined, o.Caller
+	if members := o.Members(); members != nil {
+		copied.SetMembers(members)
+	}
 	if o.Unique != nil {
 		copied.Unique = new(*o.Unique)
 	}
@@ -188,7 +191,9 @@ const (
 	optSpeculation    = 240
 	optLedger         = 250
 	optStage          = 251
-	optNewest         = optStage
+	optMembers        = 252
+	optPassed         = 253
+	optNewest         = optPassed
 )
 
 // Append appends the number of the options that are set, and then each with its tag.
@@ -301,6 +306,12 @@ func (o *TaskOptions) write(w *optionWriter) {
 	}
 	if facts := o.Remarks.Get().stage; facts != nil {
 		w.put(optStage, facts.append(w.scratch[:0]))
+	}
+	if members := o.Members(); members != nil {
+		w.put(optMembers, members.append(w.scratch[:0]))
+	}
+	if passed := o.Remarks.Get().passed; passed != nil {
+		w.put(optPassed, appendPassed(nil, passed))
 	}
 }
 

@@ -55,6 +55,8 @@ type ReuseTerms struct {
 	Repeat uint64
 	// Job, unless it is empty, is the only job from which the task can get a result.
 	Job string
+	// CachedSince is the log time from which the job of a cached result must have begun.
+	CachedSince int64
 }
 
 // Key returns the hash under which active.ReusableTasks lists a task with this fingerprint.
@@ -190,6 +192,22 @@ func (t *Task) ReusedFrom() string {
 	return ""
 }
 
+// CachedResult returns a copy of a reusable task with only what a later task takes from it.
+func (t *Task) CachedResult() *Task {
+	fingerprint := *t.Options.Fingerprint
+	if fingerprint.From == "" {
+		fingerprint.From, fingerprint.RanAt = t.ID, t.Finished
+	}
+	options := &TaskOptions{Work: t.Options.Work, Fingerprint: &fingerprint, RunState: RunState{Files: t.Options.Files}}
+	if passed := t.Passed(); passed != nil {
+		options.SetPassed(passed)
+	}
+	return &Task{
+		ID: t.ID, Job: t.Job, Kind: t.Kind, State: t.State, Submitted: t.Submitted, Finished: t.Finished,
+		Outcome: t.Outcome, LargeResult: t.LargeResult, Options: options,
+	}
+}
+
 // RecordNamedFiles stores a hash of the state in which a successful run has left the files
 // that its command names. The zero hash matches no later task.
 func (t *Task) RecordNamedFiles(named chunk.Hash) {
@@ -253,11 +271,18 @@ func readWorkFingerprint(r *wire.Reader) *WorkFingerprint {
 func (r *ReuseTerms) append(b []byte) []byte {
 	b = wire.AppendBytes(b, r.Named[:])
 	b = wire.AppendUint(b, r.Repeat)
-	return wire.AppendString(b, r.Job)
+	b = wire.AppendString(b, r.Job)
+	if r.CachedSince != 0 {
+		b = wire.AppendInt(b, r.CachedSince)
+	}
+	return b
 }
 
 func readReuseTerms(r *wire.Reader) (terms ReuseTerms) {
 	copy(terms.Named[:], r.Bytes())
 	terms.Repeat, terms.Job = r.Uint(), r.String()
+	if hasMore(r) {
+		terms.CachedSince = r.Int()
+	}
 	return terms
 }

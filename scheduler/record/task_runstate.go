@@ -169,6 +169,10 @@ func (s *RunState) set(tag uint64, r *wire.Reader) bool {
 		s.SetLedgerFacts(readLedgerFacts(r))
 	case optStage:
 		s.setStageFacts(readStageFacts(r))
+	case optMembers:
+		s.SetMembers(readTaskMembers(r))
+	case optPassed:
+		s.SetPassed(readPassed(r))
 	case optUnrelatedID:
 		s.unrelatedID = true
 	case optBinding:
@@ -188,10 +192,12 @@ func (s *RunState) set(tag uint64, r *wire.Reader) bool {
 // Remarks are rare facts about a task. They are behind one pointer, so that the options of all
 // other tasks take less memory. Tasks can share their Remarks, so each change makes a copy.
 type Remarks struct {
-	timers     *string      // text about timers, which a removal, restore or fork leaves for people
-	Duplicates []string     // pairs of IDs: a dropped subtask, and the holder of its unique key
-	ledger     *LedgerFacts // how the task is named in the receipts of namespaces
-	stage      *StageFacts  // what a task of a pipeline has found in the earlier jobs
+	timers     *string       // text about timers, which a removal, restore or fork leaves for people
+	Duplicates []string      // pairs of IDs: a dropped subtask, and the holder of its unique key
+	ledger     *LedgerFacts  // how the task is named in the receipts of namespaces
+	stage      *StageFacts   // what a task of a pipeline has found in the earlier jobs
+	members    Members       // the inputs of the earlier jobs that it needs, if its stage groups or spreads
+	passed     []PassedFiles // the received files that belong to its product
 }
 
 // Get returns a copy of the remarks, which can be nil.
@@ -228,10 +234,10 @@ func (s *RunState) setStageFacts(f StageFacts) {
 }
 
 // OnlyStage returns the remarks for a task that takes over inputs of this one. They have only the
-// StageFacts, and are nil if there are none.
+// StageFacts and the Members, and are nil if there are none.
 func (r *Remarks) OnlyStage() *Remarks {
-	if r.Get().stage == nil {
+	if r == nil || (r.stage == nil && r.members == nil) {
 		return nil
 	}
-	return &Remarks{stage: r.stage}
+	return &Remarks{stage: r.stage, members: r.members}
 }

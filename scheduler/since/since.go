@@ -755,4 +755,15 @@ const (
 
 	// PlannedFolds is the level from which an ordered job can have a FoldPlan.
 	PlannedFolds = 13
+
+	// ShapedStages is the level from which a stage can group and spread its inputs.
+	ShapedStages = 13
+
+	// PassedFiles is the level from which a task can pass on received files, and from which a stage
+	// fails if an earlier one has changed the received files of only some inputs.
+	PassedFiles = 13
+
+	// CachedResults is the level from which expired results stay as a cache, and from which that
+	// cache and the files of earlier stages make room for new files.
+	CachedResults = 13
 )

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/internal/api"
+	"farm/internal/work/mapjob"
 	"farm/internal/work/superstep"
 )
 
@@ -325,7 +326,7 @@ func (o *Outbox) removeFinished(m *api.FromWorker) {
 
 // reportSize estimates the size of a report in a message.
 func reportSize(c *api.Complete) int {
-	n := elementBytes + len(c.Bundle) + len(c.Files.GetHashes())
+	n := elementBytes + len(c.Bundle) + len(c.Files.GetHashes()) + mapjob.PassedBytes(c.Passed)
 	for _, it := range c.Put {
 		n += len(it.Key) + len(it.Value) + 2*tagBytes
 	}

@@ -38,8 +38,8 @@ const (
 	MaxSmallSize  = MaxSmallBytes + MaxIndexBytes
 )
 
-// InHome is the prefix for the name of a file that a task has written below its private HOME. Such
-// a file is discarded: it is in no bundle.
+// InHome is the prefix for the name of a file below HOME in the stored outcomes of release 0.12, which
+// has discarded such files.
 const InHome = "$HOME/"
 
 // ErrLimit is wrapped by the errors about more files or bytes than a bundle can have.

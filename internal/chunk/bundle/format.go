@@ -2,11 +2,13 @@ package bundle
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"slices"
 )
 
 // A bundle is the magic text and the number of entries, then the entries, then the contents in the
@@ -113,7 +115,8 @@ type Reader struct {
 	Offset int64
 
 	r    *bufio.Reader
-	left int64 // unread bytes of the current file
+	left int64   // unread bytes of the current file
+	all  []Entry // the entries of the bundle, including those that Omit has taken out of Entries
 }
 
 // NewReader reads and checks the index of a bundle. Errors are those of r, or contain ErrInvalid.
@@ -156,7 +159,7 @@ func NewReader(r io.Reader) (*Reader, error) {
 	if attributed != index.attributed {
 		return nil, fmt.Errorf("%w: it has the second format, but no attributes", ErrInvalid)
 	}
-	return &Reader{Entries: index.entries, Offset: index.Size() - index.bytes, r: br}, nil
+	return &Reader{Entries: index.entries, all: index.entries, Offset: index.Size() - index.bytes, r: br}, nil
 }
 
 // tooShort turns the end of the stream into ErrInvalid. It keeps errors that only wrap io.EOF, such
@@ -168,13 +171,28 @@ func tooShort(err error) error {
 	return err
 }
 
+// Omit lets the bundle appear without some entries. The names must be sorted.
+func (r *Reader) Omit(names [][]byte) {
+	if len(names) == 0 {
+		return
+	}
+	r.Entries = slices.DeleteFunc(slices.Clone(r.Entries), func(e Entry) bool {
+		_, found := slices.BinarySearchFunc(names, []byte(e.Name), bytes.Compare)
+		return found
+	})
+}
+
 // Each calls visit for each entry, with its content. It fails if the bundle is too short or too
 // long. Call it only once.
 func (r *Reader) Each(visit func(e Entry, content io.Reader) error) error {
-	for _, e := range r.Entries {
+	wanted := r.Entries
+	for _, e := range r.all {
 		r.left = e.Size
-		if err := visit(e, content{r}); err != nil {
-			return err
+		if len(wanted) > 0 && wanted[0].Name == e.Name {
+			wanted = wanted[1:]
+			if err := visit(e, content{r}); err != nil {
+				return err
+			}
 		}
 		if _, err := io.Copy(io.Discard, content{r}); err != nil {
 			return err

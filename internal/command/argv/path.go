@@ -31,6 +31,9 @@ func (p *Path) NeedsInput() bool { return p.line.NeedsInput() }
 // NeedsColumns reports whether the path has a word in braces, and no {}.
 func (p *Path) NeedsColumns() bool { return p.line.NeedsColumns() }
 
+// TakesWholeInput reports whether the path depends on all columns of its input.
+func (p *Path) TakesWholeInput() bool { return p.NeedsInput() && p.line.TakesWholeInput() }
+
 // Mentions is like Template.Mentions.
 func (p *Path) Mentions(column string) bool { return p.line.Mentions(column) }
 

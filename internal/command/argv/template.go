@@ -282,6 +282,11 @@ func (t *Template) Mentions(column string) bool {
 	})
 }
 
+// TakesWholeInput reports whether the line depends on all columns of its input.
+func (t *Template) TakesWholeInput() bool {
+	return t.has(whole) || t.has(numbered) || t.has(attached) || (!t.isClosed && !t.NeedsInput())
+}
+
 // Program returns the first word of the line, or "" if a placeholder or the shell may change that
 // word.
 func (t *Template) Program() string {
@@ -428,6 +433,9 @@ func (f *filler) word(p piece) (w word, err error) {
 	}
 	name, ending := f.resolve(p.inner())
 	switch indexes := f.find(p); {
+	// The input of a group has its key under the name of the placeholder, also for {//}.
+	case p.form == whole && ending != "" && slices.Contains(f.columns, ending):
+		w.values, err = pathParts([]json.RawMessage{f.values[slices.Index(f.columns, ending)]}, "")
 	case p.form == whole:
 		w.values, err = pathParts(f.values, ending)
 	case p.form == sequence:

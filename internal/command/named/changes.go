@@ -3,8 +3,10 @@ package named
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"slices"
+	"sort"
 
 	"farm/internal/api"
 )
@@ -17,13 +19,12 @@ import (
 //
 //   - Files that the command line names. Their change makes an input run again.
 //   - The command's own products, and the logs of farm.
-//   - The scripts of other commands.
 //   - In a pipeline, the inputs of the earlier stages and the products of the later ones. A stage
 //     is later if it names a product. For jobs that state their earlier jobs, pipeline.explains
 //     decides.
 //
-// A new file is no change, unless the line names its folder, and that folder is too large to
-// follow.
+// A script can also find files by a pattern of its own. So a new file is a change too, unless a job
+// has created it, or a new input names it. A job that continues accepts new files.
 //
 // A job that starts has checked its results, and the user has accepted the changes so far. A later
 // job therefore compares the contents with those at the start of the last job that has the result.
@@ -46,7 +47,7 @@ func (v *Visit) Changes(job *api.Job, origin string) (paths []string) {
 	// Times that the ledger lacks are 0, and cmp.Or then takes the next best one.
 	checked := cmp.Or(holder.Checked, producer.Start, job.Created)
 	began := cmp.Or(producer.Resumed, producer.Start, checked)
-	filter := changeFilter{Visit: v, stages: v.pipeline(), began: began, checked: checked, ended: holder.End}
+	filter := changeFilter{Visit: v, stages: v.pipeline(), began: began, checked: checked, ended: holder.End, continues: job.Id == v.record.Job}
 	for name, e := range v.ledger.Files {
 		if e.Changed > filter.checked && filter.isChange(name, e) {
 			paths = append(paths, name)
@@ -58,23 +59,50 @@ func (v *Visit) Changes(job *api.Job, origin string) (paths []string) {
 	return paths
 }
 
+// CachedSince returns the time from which the jobs of this command have results that no change has
+// made stale. The farm's cache has the results of expired jobs, which only the ledger still knows. If
+// the last job of the command has expired, changed has the changes since then.
+func (v *Visit) CachedSince() (since int64, changed []string) {
+	var jobs []*api.Job
+	var last visitRecord
+	for _, r := range v.ledger.Visits {
+		if r.Command == v.record.Command && r.Job != v.record.Job {
+			jobs, last = append(jobs, &api.Job{Id: r.Job, Created: r.Created}), r
+		}
+	}
+	// Changes accumulate, so the jobs without any are the newest ones.
+	first := sort.Search(len(jobs), func(i int) bool { return len(v.Changes(jobs[i], jobs[i].Id)) == 0 })
+	if first < len(jobs) {
+		return jobs[first].Created, nil
+	}
+	if isKept := slices.ContainsFunc(v.earlier, func(job *api.Job) bool { return job.Id == last.Job }); last.Reuses && !isKept {
+		changed = v.Changes(jobs[len(jobs)-1], last.Job)
+	}
+	return noCachedResults, changed
+}
+
+// noCachedResults is a time after the start of all jobs.
+const noCachedResults = 1 << 62
+
 // changeFilter decides which changed files matter for the results of one job.
 type changeFilter struct {
 	*Visit
-	stages  pipeline
-	began   int64 // start of the job that has computed the results
-	checked int64 // the last time at which the results were up to date
-	ended   int64 // no input has run after this time
+	stages    pipeline
+	began     int64 // start of the job that has computed the results
+	checked   int64 // the last time at which the results were up to date
+	ended     int64 // no input has run after this time
+	continues bool  // the present client continues the job, and reuses nothing of it
 }
 
 // isChange reports whether the last change of a file can have made the results stale.
 func (f *changeFilter) isChange(name string, e *entry) bool {
 	command := f.record.Command
-	// For a job in private folders, only the modules that its scripts may import count.
+	// For a job in private folders, only the paths that its runs can reach count.
 	isInView := f.here || f.modules.match(name)
 	isOwnOutput := f.printed[name] || (e.getsClientOutput() && slices.Contains(e.Owners, command))
-	// A newer file counts too if it lies in a named folder that is too large to follow.
-	mayBeInput := e.existedAt(f.began) || (e.exists() && patterns(f.ledger.Steps[command].Wide).match(name))
+	// The new output of another job counts only in a named folder that is too large to follow.
+	countsAsNew := (e.Handmade && !f.continues) || patterns(f.ledger.Steps[command].Wide).match(name)
+	mayBeInput := e.existedAt(f.began) || (e.exists() && countsAsNew)
 	switch {
 	case !isInView, !mayBeInput, isOwnOutput, e.Log, f.ignored.match(name), e.isUnchanged(f.checked, f.ended):
 		return false
@@ -85,8 +113,8 @@ func (f *changeFilter) isChange(name string, e *entry) bool {
 	// itself has written it. A Handmade file is one that appeared while no job ran.
 	case f.inUse.has(name):
 		return e.Handmade || e.Command != command || f.declaredInUse.has(name)
-	// The exceptions above: a named file, a product of the command, or a script.
-	case f.followed.has(name), slices.Contains(e.Readers, command), f.isOwnProduct(e), e.Script && !f.modules.match(name):
+	// The exceptions above: a named file, or a product of the command.
+	case f.followed.has(name), slices.Contains(e.Readers, command), f.isOwnProduct(e):
 		return false
 	}
 	if f.laterStages == nil {
@@ -96,8 +124,8 @@ func (f *changeFilter) isChange(name string, e *entry) bool {
 }
 
 // isOwnProduct reports whether the command has written the last change of a file that its programs
-// have created. It also accepts the removal of such a file, and the growth of a log to which
-// several commands append.
+// have created. It also accepts the growth of a log to which several commands append, and the
+// removal of a product, which Replaced handles.
 func (v *Visit) isOwnProduct(e *entry) bool {
 	if e.Handmade || !slices.Contains(e.Owners, v.record.Command) {
 		return false
@@ -215,12 +243,26 @@ func (v *Visit) isUnnamedOutput(e *entry) bool {
 	return !e.getsClientOutput() && slices.Contains(e.Owners, v.record.Command) && !slices.Contains(e.Followers, v.record.Command)
 }
 
-// lostOutput returns an unnamed output that the user has edited or removed after a time, or "". Of
-// several such files, it returns the first by name.
-func (v *Visit) lostOutput(since int64) (first string) {
+// findRemovedOutput returns an unnamed output that the user has removed since the last complete job of
+// the command, or "". Of several such files, it returns the first by name. The ledger cannot tell which
+// stage of a pipeline has written a file, so the outputs of all stages count.
+func (v *Visit) findRemovedOutput() (first string) {
+	var since int64
+	for _, r := range v.ledger.Visits {
+		if r.Command == v.record.Command && !r.Open {
+			since = r.Checked
+		}
+	}
+	stages := v.pipeline().all
+	stages[v.record.Command] = true
+	isStage := func(c commandID) bool { return stages[c] }
+	isNamed := func(name string) bool {
+		return slices.ContainsFunc(slices.Collect(maps.Keys(stages)), func(c commandID) bool { return v.ledger.Steps[c].Named.has(name) })
+	}
 	for name, e := range v.ledger.Files {
-		isLost := e.changedByUser() && e.Changed > since && !e.Handmade && v.isUnnamedOutput(e)
-		if isLost && !e.isUnchanged(since, 0) && !v.ignored.match(name) {
+		isRemoved := since > 0 && !e.exists() && e.changedByUser() && e.Changed > since
+		isOutput := !e.Handmade && !e.getsClientOutput() && slices.ContainsFunc(e.Owners, isStage)
+		if isRemoved && isOutput && !slices.ContainsFunc(e.Followers, isStage) && !isNamed(name) && !v.ignored.match(name) {
 			first = min(name, cmp.Or(first, name))
 		}
 	}
@@ -252,12 +294,16 @@ func (v *Visit) overlaps() map[string]overlap {
 	return byJob
 }
 
-// Replaced returns a sentence if a later job has replaced the unnamed outputs of the command, and
-// otherwise "". Such a job has written one of these files for each input, and no others. It is the
-// same work with other settings, so no earlier result is valid.
+// Replaced returns a sentence if no earlier result of the command is valid, and otherwise "". That is
+// so if the user has removed an unnamed output, because farm does not know whose output it was. It is
+// also so if a later job has written one such file for each input, and no others: that job is the same
+// work with other settings.
 func (v *Visit) Replaced() string {
 	if v == nil {
 		return ""
+	}
+	if v.removedOutput != "" {
+		return fmt.Sprintf("the output %.200q has been removed", v.removedOutput)
 	}
 	const sentence = "job %s has replaced outputs of this command, such as %.200q"
 	if job, path := v.replacedInPipeline(v.pipeline()); job != "" {

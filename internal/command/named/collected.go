@@ -5,6 +5,7 @@ import (
 	"io"
 	"maps"
 	"os"
+	"regexp"
 	"slices"
 
 	"farm/internal/api"
@@ -136,4 +137,21 @@ func firstLineBytes(path string) int64 {
 	// After an error the line is too short, so the caller counts the unread bytes as rows.
 	line, _ := bufio.NewReader(io.LimitReader(file, maxHeaderBytes)).ReadBytes('\n')
 	return int64(len(line))
+}
+
+// FilledTable returns a file to which all inputs append their output, and into which jobs have written
+// more than a first line, or "". Call Collectors first.
+func (f *Finder) FilledTable() string {
+	visit := f.job.Visit
+	for _, path := range slices.Sorted(maps.Keys(f.common)) {
+		common, e := f.common[path], visit.ledger.Files[visit.key(path)]
+		if !common.appended || common.size == 0 || e == nil || len(e.Owners) == 0 || visit.ignored.match(visit.key(path)) {
+			continue
+		}
+		getsMessages := regexp.MustCompile(`2>>\s*['"]?(\./)?` + regexp.QuoteMeta(path)).MatchString(f.job.Line)
+		if hasRows := len(common.collectors) > 0 || firstLineBytes(path) < common.size; hasRows && !getsMessages {
+			return path
+		}
+	}
+	return ""
 }

@@ -18,7 +18,6 @@ type entry struct {
 	Seen     int64     // when the file has first appeared; 0 if it can have been there before the first look
 	Handmade bool      // it has appeared while no job ran
 	Maker    commandID // if it is not Handmade: hash of the programs of the job that has created it
-	Script   bool      // a command runs it
 
 	Printer commandID // command whose client prints its results or messages to the file
 	Printed int64     // time until which that client can do so

@@ -15,6 +15,7 @@ import (
 	"sync"
 
 	"farm/internal/api"
+	"farm/internal/command/argv"
 	"farm/internal/command/shell"
 )
 
@@ -34,6 +35,8 @@ type Job struct {
 	Reuse  bool     // the job asks for earlier results
 	Shared []string // with Here: paths of the files that the user has declared for all inputs
 	Visit  *Visit   // can be nil
+	// Compared has the columns of the inputs on which the results depend; nil stands for all.
+	Compared []string
 
 	// Only Arrive needs these fields.
 	Ignored []string   // patterns of the files whose changes the user accepts
@@ -193,7 +196,6 @@ func (f *Finder) programsOf(w shell.Word, searchPaths []string) (files []string)
 func (f *Finder) Describe(ctx context.Context, submit *api.Submit, line string, declared []string) error {
 	words := shell.ReadWords(line, f.variables)
 	f.doubtWords(words)
-	f.job.Visit.followScripts(words)
 	list := f.list(words, declared)
 	f.addOwnFolders(list, words, submit.Work.Input)
 	files := list.files
@@ -216,7 +218,7 @@ func (f *Finder) Describe(ctx context.Context, submit *api.Submit, line string, 
 	work.Named, work.Host = files, f.host
 	submit.ReuseJob = f.journal.earlierJob()
 	if f.job.Here {
-		work.Purpose = purpose(work.Input, words)
+		work.Purpose = purpose(argv.Select(work.Input, f.job.Compared), words)
 	}
 	return nil
 }

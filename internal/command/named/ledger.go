@@ -19,6 +19,8 @@ const (
 	maxLedgers = 256
 	// maxVisits is the number of jobs in a ledger.
 	maxVisits = 2000
+	// maxNamingVisits is the number of the newest jobs whose steps keep step.Named.
+	maxNamingVisits = 64
 	// maxCommands limits each list of commands that a ledger keeps for one file: entry.Owners,
 	// entry.Followers and entry.Readers.
 	maxCommands = 8
@@ -57,6 +59,7 @@ type visitRecord struct {
 	EarlierJobs       []string  // of a stage of a pipeline
 	Progress          uint64    // grows with each finished task and retry, and so shows whether it has run since
 	Inputs            int
+	Reuses            bool // its results stay in the farm's cache when it expires
 	Open              bool // it can run inputs after End, without a client
 }
 
@@ -71,6 +74,9 @@ type step struct {
 	LastJob string
 	Ended   int64    // when the client of that job has left
 	Wide    []string // the folders and patterns that it names, and that have too many files to follow
+	// Named has the paths that it names, if that job has run on without a client. The entries of its
+	// outputs then lack the command among their Followers.
+	Named pathSet
 }
 
 func ledgerCache() disk.UserCache { return disk.UserCache{Name: "folders", Files: 2 * maxLedgers} }
@@ -114,6 +120,12 @@ func (l *ledger) write() {
 	if len(l.Files)+len(l.Listed) > 3*maxSurveyed {
 		maps.DeleteFunc(l.Files, func(_ string, e *entry) bool { return !e.exists() })
 		maps.DeleteFunc(l.Listed, func(name string, _ int64) bool { return !exists(name) })
+	}
+	for command, s := range l.Steps {
+		if recent := len(l.Visits) - maxNamingVisits; recent > 0 && s.Named != nil && s.Ended < l.Visits[recent].Start {
+			s.Named = nil
+			l.Steps[command] = s
+		}
 	}
 	var data bytes.Buffer
 	if gob.NewEncoder(&data).Encode(l) == nil {

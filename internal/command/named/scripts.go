@@ -3,14 +3,15 @@ package named
 import (
 	"os"
 	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 
+	"farm/internal/command/here"
 	"farm/internal/command/shell"
 )
 
-// interpreters run the file of their first argument. The script of any other program counts as
-// data, whose change stops a job.
+// interpreters run the file of their first argument.
 var interpreters = []string{"sh", "bash", "dash", "ksh", "zsh", "python", "pypy", "Rscript", "julia", "perl", "ruby", "node", "lua", "awk", "gawk"}
 
 // scriptsIn returns the paths of the programs and scripts that a line runs, unless it leaves them
@@ -62,14 +63,39 @@ func programsIn(words shell.Words) commandID {
 	return hashCommand(strings.Join(programs, "\x00"))
 }
 
-// modulesOf returns patterns for the modules that the scripts of a job may import, and that a scan
-// of the client's folder would miss. For a script outside that folder, such as /opt/tools/run.py,
-// these are the files with the same extension beside it: /opt/tools/*.py.
+// modulesOf returns patterns for the files that the runs of a job can reach, and that its line does not
+// name. A run in a private folder reaches the client's folder through the paths in its variables, and
+// through the folder of a script with an absolute path. Outside the client's folder, such trees can be
+// too large to scan. So for /opt/tools/run.py, only the files /opt/tools/*.py count.
 func modulesOf(job Job, words shell.Words) (found []string) {
+	root := realPath(".")
+	addIfInside := func(name string) (isInside bool) {
+		relative, err := filepath.Rel(root, realPath(name))
+		if isInside = path.IsAbs(name) && err == nil && filepath.IsLocal(relative); isInside {
+			found = append(found, escape.Replace(relative))
+		}
+		return isInside
+	}
 	for _, script := range scriptsIn(words) {
-		staysOutside := path.IsAbs(script) || (job.Here && strings.HasPrefix(script, "../"))
-		if extension := path.Ext(script); staysOutside && extension != "" && exists(script) {
+		staysInPlace := path.IsAbs(script) || (job.Here && strings.HasPrefix(script, "../"))
+		if !staysInPlace || !exists(script) || addIfInside(path.Dir(script)) {
+			continue
+		}
+		if extension := path.Ext(script); extension != "" {
 			found = append(found, path.Join(path.Dir(script), "*"+extension))
+		}
+	}
+	// The workers of a local farm have the search paths of the client.
+	variables := slices.Clone(job.Env)
+	for _, name := range here.SearchPaths() {
+		variables = append(variables, name+"="+os.Getenv(name))
+	}
+	for _, variable := range variables {
+		_, value, _ := strings.Cut(variable, "=")
+		for _, name := range filepath.SplitList(value) {
+			if path.IsAbs(name) {
+				addIfInside(name)
+			}
 		}
 	}
 	return found

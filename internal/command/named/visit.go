@@ -65,17 +65,18 @@ type Visit struct {
 	root    string     // real path of the folder
 
 	appended []string // files to which all inputs append; they can lie outside the folder
-	modules  patterns // files beside scripts outside the folder, which these may import
+	modules  patterns // what the runs can reach besides the folder of a job with Here; see modulesOf
 	ignored  patterns // files whose changes the user accepts
 	wide     patterns // named folders and patterns with too many files to follow
 
 	followed      pathSet // paths whose change makes an input run again
 	inputs        pathSet // followed paths that are inputs, or that only some inputs name
-	scripts       pathSet // scripts that the command runs
 	inUse         pathSet // named files for which a continued job cannot run its inputs again
 	declaredInUse pathSet // the declared ones among them
 	printed       pathSet // files that get the results or messages of the client
 	logs          pathSet // those that get the messages
+
+	removedOutput string // the result of findRemovedOutput
 
 	earlierStages, laterStages map[commandID]bool // nil until Changes needs them
 }
@@ -96,17 +97,21 @@ func Arrive(ctx context.Context, job Job, findJob func(id string) *api.Job) *Vis
 	}
 	usesEarlierResults := job.Reuse || len(job.Earlier) > 0
 	v := &Visit{
-		here: job.Here, glance: !job.Here || !usesEarlierResults, earlier: job.Earlier, root: realPath("."),
-		followed: pathSet{}, inputs: pathSet{}, scripts: pathSet{},
+		here: job.Here, earlier: job.Earlier, root: realPath("."),
+		followed: pathSet{}, inputs: pathSet{},
 		inUse: pathSet{}, declaredInUse: pathSet{}, printed: pathSet{}, logs: pathSet{},
 	}
 	v.appended, v.ignored, v.modules = v.keys(appended), v.keys(job.Ignored), v.keys(modules)
 	if job.Here { // the look finds the modules inside the folder anyway
 		v.modules = slices.DeleteFunc(v.modules, filepath.IsLocal)
 	}
-	v.followScripts(words)
+	if !job.Here { // these scripts travel, so the farm compares their contents
+		v.Follow(slices.DeleteFunc(scriptsIn(words), path.IsAbs)...)
+	}
+	watchesFolder := job.Here || slices.ContainsFunc(v.modules, filepath.IsLocal)
+	v.glance = !watchesFolder || !usesEarlierResults
 
-	thorough := job.Here && len(job.Earlier) > 0
+	thorough := watchesFolder && len(job.Earlier) > 0
 	look := v.survey(ctx, thorough)
 	v.recordClientFiles(files, look)
 
@@ -114,13 +119,16 @@ func Arrive(ctx context.Context, job Job, findJob func(id string) *api.Job) *Vis
 	v.ledger = readLedger()
 	now := time.Now().UnixNano()
 	v.record = visitRecord{Job: job.ID, Command: hashCommand(job.Line), Programs: programsIn(words), Start: now, Resumed: now, Checked: now, Open: true}
-	v.record.EarlierJobs = job.Follows
+	v.record.EarlierJobs, v.record.Reuses = job.Follows, job.Reuse
 	if job.IsRetry {
 		earlier := v.ledger.visit(job.ID)
 		v.record.Command, v.record.Programs, v.record.EarlierJobs = earlier.Command, earlier.Programs, earlier.EarlierJobs
 	}
 	v.refreshOpenJobs(findJob)
 	v.update(look, now)
+	if job.Here {
+		v.removedOutput = v.findRemovedOutput()
+	}
 	v.ledger.write()
 	return v
 }
@@ -286,17 +294,6 @@ func (v *Visit) followWide(name string) {
 	}
 }
 
-// followScripts records the scripts of a line.
-func (v *Visit) followScripts(words shell.Words) {
-	if v == nil {
-		return
-	}
-	const withFilesBelow = false
-	for _, name := range scriptsIn(words) {
-		v.scripts.add(v.key(name), withFilesBelow)
-	}
-}
-
 func (v *Visit) keys(names []string) (keys []string) {
 	for _, name := range names {
 		keys = append(keys, v.key(name))
@@ -322,7 +319,7 @@ func (v *Visit) key(name string) string {
 }
 
 // Leave records what the job has written. tookResults means that it has reused or kept results.
-// Leave then returns a sentence about an output that is no longer as its run has left it, or "".
+// Leave returns a sentence if the user had removed an output, and otherwise "".
 func (v *Visit) Leave(ctx context.Context, job *api.Job, tookResults bool) (note string) {
 	hasComputed := job.Total > job.Reused
 	look := &survey{}
@@ -347,11 +344,18 @@ func (v *Visit) Leave(ctx context.Context, job *api.Job, tookResults bool) (note
 		v.record.End = v.record.Start
 		v.ledger.put(v.record)
 	}
-	previousEnd := v.ledger.Steps[v.record.Command].Ended
-	if lost := v.lostOutput(previousEnd); lost != "" && tookResults && v.here {
-		note = fmt.Sprintf("farm does not restore the output %.200q, which has been edited or removed, because the command line does not name it", lost)
+	switch {
+	case v.removedOutput != "" && tookResults:
+		note = fmt.Sprintf("the job continues without its removed output %.200q; a new job makes that file again", v.removedOutput)
+	case v.removedOutput != "" && v.record.Reuses:
+		note = fmt.Sprintf("all inputs run again, because the output %.200q was removed, and the command line does not tell whose it was; "+
+			"if you do not need such files, name them with --ignore-changes", v.removedOutput)
 	}
-	v.ledger.Steps[v.record.Command] = step{LastJob: job.Id, Ended: now, Wide: v.wide}
+	last := step{LastJob: job.Id, Ended: now, Wide: v.wide}
+	if v.record.Open {
+		last.Named = v.followed
+	}
+	v.ledger.Steps[v.record.Command] = last
 	v.ledger.write()
 	return note
 }
@@ -365,6 +369,5 @@ func (v *Visit) markFiles() {
 		if v.inputs.has(name) {
 			e.Readers = withCommand(e.Readers, v.record.Command)
 		}
-		e.Script = e.Script || v.scripts.has(name)
 	}
 }

@@ -81,16 +81,18 @@ func assigns(code, name string) bool {
 	return slices.ContainsFunc(assignment.FindAllStringSubmatch(code, -1), func(m []string) bool { return m[1] == "" })
 }
 
-// Exported returns the variables of this process that the scripts in a line read, and that can only
-// come from their environment. It leaves out the variables in l.Env, and those with a default, as
+// Exported returns the variables of this process that the scripts of a line read, and that can only
+// come from their environment. These are the scripts within the line, and the shell scripts that it runs.
+// It leaves out the variables in l.Env, and those with a default, as
 // in ${MODE:-fast}.
 func (l Line) Exported() []string {
 	args := l.argsAsWritten()
 	mayRead := func(arg string) bool { return strings.Contains(arg, "$") || strings.Contains(arg, "((") }
-	if !slices.ContainsFunc(args, mayRead) || !slices.ContainsFunc(args, l.namesExported) { // this saves most parsing
-		return nil
+	names := neededByFiles(args)
+	if slices.ContainsFunc(args, mayRead) && slices.ContainsFunc(args, l.namesExported) { // this saves most parsing
+		names = append(names, neededBy(args)...)
 	}
-	names := slices.DeleteFunc(neededBy(args), func(name string) bool { return !l.isExported(name) })
+	names = slices.DeleteFunc(names, func(name string) bool { return !l.isExported(name) })
 	slices.Sort(names)
 	return slices.Compact(names)
 }

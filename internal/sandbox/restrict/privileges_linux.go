@@ -78,8 +78,8 @@ func Listen(filter []syscall.SockFilter) (int, error) {
 	listener, err := Install(filter, newListener|waitKillableRecv)
 	if errors.Is(err, syscall.EINVAL) {
 		// RHEL 9 lacks the second flag. A signal can then also interrupt a call that the Broker has
-		// begun to answer, and the thread repeats it. That is harmless, because each answer can be
-		// given twice.
+		// begun to answer, and each answer can be given twice. Before the Broker has received a call,
+		// no flag protects it: it fails with EINTR if the handler of the signal lacks SA_RESTART.
 		listener, err = Install(filter, newListener)
 	}
 	if err != nil {

@@ -154,7 +154,7 @@ func (a *Axis) refuseDashRange(value string) error {
 		step = "STEP" // a range of fractions needs one
 	}
 	meant := strings.TrimSuffix(firstText+".."+lastText+".."+step, "..")
-	return fmt.Errorf(`has %s, which is no range: write %s for the range, or '%s="%[1]s"' for the text`, value, meant, a.Name)
+	return fmt.Errorf(`has %s, which is no range: write %s for the range, or put each such text in double quotes, as in '%s="%[1]s",…'`, value, meant, a.Name)
 }
 
 // kindOf returns the kind of a value that is not in quotes. A number with leading zeros is text.

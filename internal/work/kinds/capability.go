@@ -99,6 +99,7 @@ const (
 	EngineLevel      = 10 // a task with a default engine
 	ProductsLevel    = 12 // a task that gets products of earlier jobs; workers with handlers announce it too
 	BlocksLevel      = 13 // a batch whose inputs and results are compressed, a task that reads such results, and a refold
+	GroupsLevel      = 13 // a task with members, and one that gets the files of earlier jobs
 )
 
 // IsLevel reports whether a capability names a feature level.

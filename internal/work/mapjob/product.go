@@ -42,11 +42,35 @@ func InputErrorf(kind, format string, args ...any) InputError {
 	return InputError{&api.TaskError{Kind: kind, Message: fmt.Sprintf(format, args...)}}
 }
 
-// Files are the files that one input of an earlier job has created.
+// Files is a bundle in the product of one input of an earlier job.
 type Files struct {
 	Job      string
 	Position uint64
 	Bundle   *api.Manifest
+	Without  [][]byte // sorted names of the entries that do not belong to the product
+	Feed     int      // index of the job among the feeds of the task
+	// Age orders the bundles of a task by the time at which they were created. The newest have 0, and
+	// the oldest less than MaxAge.
+	Age int
+}
+
+// MaxAge is above the Age of all bundles. Each of at most 16 earlier jobs has two ages: one for the
+// files that it has created, and one for those that it has passed on.
+const MaxAge = 2 * 16
+
+// MaxPassedBytes limits the PassedBytes of a task.
+const MaxPassedBytes = 4 << 20
+
+// PassedBytes returns about the size of an encoded list.
+func PassedBytes(list []*api.PassedFiles) (size int) {
+	const bytesPerElement = 8
+	for _, files := range list {
+		size += bytesPerElement + len(files.GetBundle().GetHashes())
+		for _, name := range files.GetWithout() {
+			size += bytesPerElement + len(name)
+		}
+	}
+	return size
 }
 
 // Result is the result of one input.

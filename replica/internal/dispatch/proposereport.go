@@ -55,7 +55,7 @@ func (d *Dispatcher) addLeaderFacts(report *record.Complete) {
 	}
 	// The farm also keeps the files of a task that has not asked for it. All such files share a
 	// limited space, whose size the scheduler takes from the report.
-	if report.Files != nil {
+	if report.Files != nil || report.Passed != nil {
 		d.store.FSM.View(func(state *scheduler.State) { apiconv.MarkDefaultFiles(state, report, d.DefaultSpace().Load()) })
 	}
 	// The scheduler may divide a batch of inputs that has failed or stopped early into smaller

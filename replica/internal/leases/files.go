@@ -13,6 +13,10 @@ func (s *Session) permitDefaultFiles(state *scheduler.State, assignment *api.Ass
 	if !kinds.Of(assignment.Kind, "").Has(kinds.KeptFiles) {
 		return
 	}
-	// The room is at least 1, because 0 means that no files are kept by default.
-	assignment.DefaultFileRoom = max(state.FileSpace().DefaultRoom(s.defaultSpace.Load()), 1)
+	space := s.defaultSpace.Load()
+	room := state.FileSpace().DefaultRoom(space)
+	if room < space && state.HasCachedFiles() { // the scheduler makes room when it gets the report
+		room = space
+	}
+	assignment.DefaultFileRoom = max(room, 1) // 0 would mean that no files are kept by default
 }

@@ -2,6 +2,7 @@ package leases
 
 import (
 	"iter"
+	"slices"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
@@ -11,8 +12,10 @@ import (
 	"farm/internal/chunk/bundle"
 	"farm/internal/chunk/transfer"
 	"farm/internal/work/mapjob"
+	"farm/replica/apiconv"
 	"farm/scheduler"
 	"farm/scheduler/record"
+	"farm/scheduler/since"
 )
 
 // In a pipeline, a task reads the results and files of earlier jobs. A product is what one input of
@@ -44,7 +47,7 @@ func feedsOf(state *scheduler.State, task *record.Task) (feeds []*api.Feed) {
 		if earlier.Use == record.AfterAll {
 			break // such a job is only awaited and gives no products; these come last in the list
 		}
-		feed := describeFeed(state, task, earlier)
+		feed := describeFeed(state, task, i)
 		// The worker keeps the pages of a shared feed. Unless such a feed is short, the leader does
 		// not read its first page for each task, and waits until the worker asks.
 		if !feed.Shared || feed.Count <= uint64(assignedPage.tasks) {
@@ -55,18 +58,21 @@ func feedsOf(state *scheduler.State, task *record.Task) (feeds []*api.Feed) {
 	return feeds
 }
 
-// describeFeed returns a feed without its products.
-func describeFeed(state *scheduler.State, task *record.Task, earlier record.EarlierJob) *api.Feed {
-	span := task.InputSpan()
-	feed := &api.Feed{Job: earlier.ID, Created: earlier.Created, First: span.First, Count: span.Count}
-	if earlier.Use != record.FromAll { // the task gets only the products at the positions of its own inputs
+// describeFeed returns the feed with an index, without its products.
+func describeFeed(state *scheduler.State, task *record.Task, index int) *api.Feed {
+	job := state.Job(task.Job)
+	earlier := job.Stage.Earlier[index]
+	feed := &api.Feed{Job: earlier.ID, Created: earlier.Created, Passable: state.Level >= since.PassedFiles}
+	if earlier.Use != record.FromAll {
+		sources := task.SourcesIn(index)
+		feed.First, feed.Count = sources[0].First, sources[len(sources)-1].End()-sources[0].First
+		feed.Grouped = job.Stage.Shape == record.Grouped
+		feed.All = feed.Grouped
 		return feed
 	}
-	feed.All = true
-	feed.First, feed.Count = 0, state.Job(earlier.ID).Inputs
+	feed.All, feed.Count = true, state.Job(earlier.ID).Inputs
 	// The feed is shared if the task's own job has further inputs, or can still get some.
-	job := state.Job(task.Job)
-	feed.Shared = job.Total > 1 || span.Count > 1 || !job.Sealed
+	feed.Shared = job.Total > 1 || task.InputSpan().Count > 1 || !job.Sealed
 	return feed
 }
 
@@ -84,7 +90,7 @@ func (s *Session) Products(state *scheduler.State, req *api.ProductRequest) []*a
 	if uint64(req.Feed) >= uint64(len(earlier)) || earlier[req.Feed].Use == record.AfterAll {
 		return nil
 	}
-	feed := describeFeed(state, task, earlier[req.Feed])
+	feed := describeFeed(state, task, int(req.Feed))
 	if req.First < feed.First {
 		return nil
 	}
@@ -95,14 +101,21 @@ func (s *Session) Products(state *scheduler.State, req *api.ProductRequest) []*a
 // unless the feed ends before that position. feedIndex is the feed's place among those of the task.
 func readPage(state *scheduler.State, task *record.Task, feedIndex int, feed *api.Feed, first uint64, limits pageLimits) []*api.ProductRange {
 	// Spawned counts the tasks that other tasks have submitted into the job.
-	if feed.All && state.Job(feed.Job).Spawned > 0 && first < feed.First+feed.Count {
+	if feed.All && !feed.Grouped && state.Job(feed.Job).Spawned > 0 && first < feed.First+feed.Count {
 		const text = "job %s has tasks that its inputs have submitted, and their results would be missing: combine all results with a fold instead"
 		return []*api.ProductRange{{Count: 1, Error: mapjob.InputErrorf(mapjob.Unusable, text, feed.Job).TaskError}}
 	}
-	return fillPage(state.Pipelines.Products(task, feedIndex, first), feed, first, limits)
+	ranges := fillPage(state.Pipelines.Products(task, feedIndex, first), feed, first, limits)
+	hasDiscarded := func(r *api.ProductRange) bool { return r.Discarded != "" }
+	if slices.ContainsFunc(ranges, hasDiscarded) && apiconv.DiscardsFiles(state.Job(feed.Job)) {
+		for _, r := range ranges { // the user has said that the job has no files
+			r.Discarded = ""
+		}
+	}
+	return ranges
 }
 
-// fillPage returns as many products as fit into one page. They must begin at the position first.
+// fillPage returns as many products as fit into one page. They must not begin before the position first.
 func fillPage(products iter.Seq[record.Product], feed *api.Feed, first uint64, limits pageLimits) []*api.ProductRange {
 	p := page{remaining: limits}
 	next, end := first, feed.First+feed.Count
@@ -110,12 +123,12 @@ func fillPage(products iter.Seq[record.Product], feed *api.Feed, first uint64, l
 		if p.isFull(product.Task) {
 			return p.ranges
 		}
-		p.add(product)
-		next += 1 + product.Following
+		p.add(product, product.Position-next)
+		next = product.Position + 1 + product.Following
 	}
 	if next < end {
 		const text = "the farm no longer keeps the result of input %d of job %s: repeat the pipeline"
-		p.addError(mapjob.InputErrorf(mapjob.Unusable, text, next, feed.Job).TaskError)
+		p.addError(mapjob.InputErrorf(mapjob.Unusable, text, next, feed.Job).TaskError, 0 /* gap */)
 	}
 	return p.ranges
 }
@@ -153,20 +166,20 @@ const (
 	resultBytes = 2
 )
 
-// add appends a product to the page.
-func (p *page) add(product record.Product) {
+// add appends a product to the page. gap is the number of positions before it that the feed omits.
+func (p *page) add(product record.Product, gap uint64) {
 	outcome := p.decodeOutcome(product.Task)
 	switch {
 	case product.Skip != "": // the earlier job has no result for this input
-		p.addError(&api.TaskError{Kind: mapjob.Skipped, Message: product.Skip})
+		p.addError(&api.TaskError{Kind: mapjob.Skipped, Message: product.Skip}, gap)
 		return
 	case outcome == nil:
-		p.addError(mapjob.InputErrorf(mapjob.Unusable, "the farm cannot read the outcome of task %s: repeat the pipeline without --reuse", product.Task.ID).TaskError)
+		p.addError(mapjob.InputErrorf(mapjob.Unusable, "the farm cannot read the outcome of task %s: repeat the pipeline without --reuse", product.Task.ID).TaskError, gap)
 		p.ranges[len(p.ranges)-1].Count += uint32(product.Following)
 		return
 	}
-	if product.Task != p.lastTask { // a product of the same task extends the last range
-		p.beginRange(product, outcome)
+	if product.Task != p.lastTask || gap > 0 { // the next product of the same task extends the last range
+		p.beginRange(product, outcome, gap)
 	}
 	productRange := p.ranges[len(p.ranges)-1]
 	productRange.Count += 1 + uint32(product.Following)
@@ -180,31 +193,33 @@ func (p *page) add(product record.Product) {
 }
 
 // beginRange adds an empty range for the task of a product.
-func (p *page) beginRange(product record.Product, outcome *api.Outcome) {
+func (p *page) beginRange(product record.Product, outcome *api.Outcome, gap uint64) {
 	task := product.Task
 	productRange := &api.ProductRange{Results: &api.Outcome{ResultType: outcome.ResultType}, Files: transfer.EncodeManifest(task.OutputFiles())}
-	productRange.IsOutput = isCommand(task)
+	productRange.Gap, productRange.IsOutput = gap, isCommand(task)
+	productRange.Passed, productRange.LostLink = apiconv.DescribePassed(task), outcome.LostLink
 	if task.LargeResult != nil {
 		productRange.Results = nil
 		productRange.LargeResult = transfer.EncodeManifest(task.LargeResult)
 		productRange.Index = uint32(product.Index)
 	}
-	if !strings.HasPrefix(outcome.Discarded, bundle.InHome) { // no job passes on the files in HOME
+	if !strings.HasPrefix(outcome.Discarded, bundle.InHome) { // release 0.12 has discarded the files in HOME
 		productRange.Discarded = outcome.Discarded
 	}
 	p.ranges = append(p.ranges, productRange)
 	p.lastTask = task
 	p.remaining.bytes -= rangeBytes + len(productRange.Files.GetHashes()) + len(productRange.LargeResult.GetHashes()) + len(productRange.Discarded)
+	p.remaining.bytes -= mapjob.PassedBytes(productRange.Passed) + len(productRange.LostLink)
 }
 
 // addError appends an error in place of a product. It extends the last range if that has the same
 // error.
-func (p *page) addError(taskErr *api.TaskError) {
-	if n := len(p.ranges); n > 0 && p.lastTask == nil && proto.Equal(p.ranges[n-1].Error, taskErr) {
+func (p *page) addError(taskErr *api.TaskError, gap uint64) {
+	if n := len(p.ranges); n > 0 && gap == 0 && p.lastTask == nil && proto.Equal(p.ranges[n-1].Error, taskErr) {
 		p.ranges[n-1].Count++
 		return
 	}
-	p.ranges = append(p.ranges, &api.ProductRange{Count: 1, Error: taskErr})
+	p.ranges = append(p.ranges, &api.ProductRange{Count: 1, Error: taskErr, Gap: gap})
 	p.lastTask = nil
 	p.remaining.bytes -= rangeBytes + len(taskErr.Message)
 }

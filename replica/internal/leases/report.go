@@ -78,6 +78,9 @@ func (s *Session) completeCommand(report *api.Complete) (*record.Complete, error
 	if cmd.Files, err = transfer.DecodeManifest(report.Files); err != nil {
 		return nil, err
 	}
+	if cmd.Passed, err = apiconv.PassedFiles(report.Passed); err != nil {
+		return nil, err
+	}
 	if cmd.Delta, err = apiconv.Delta(report.Put, report.Delete); err != nil {
 		return nil, err
 	}

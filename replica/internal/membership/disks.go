@@ -60,7 +60,7 @@ func (d *disks) get(node string) (folder.Disk, bool) {
 
 // CheckDisks makes the farm refuse new work when the nodes with enough free space are no longer a
 // majority, and accept it again when they are. Before it refuses work, the farm removes the files
-// of loops that clients have already downloaded. CheckDisks also updates DefaultSpace.
+// of its cache, and those of loops that clients have already downloaded. CheckDisks also updates DefaultSpace.
 func (m *Members) CheckDisks(ctx context.Context) {
 	m.disks.checkMu.Lock()
 	defer m.disks.checkMu.Unlock()
@@ -97,7 +97,7 @@ func (m *Members) CheckDisks(ctx context.Context) {
 	}
 }
 
-// freeFiles removes files that clients have already downloaded, as many as the farm needs to take
+// freeFiles removes cached and downloaded files, as many as the farm needs to take
 // work again. It is called only for full disks, because a script can fetch such files a second
 // time.
 func (m *Members) freeFiles(ctx context.Context) {
@@ -116,7 +116,7 @@ func (m *Members) freeFiles(ctx context.Context) {
 		return
 	}
 	m.disks.freedAt = time.Now()
-	m.log.Info("removed files of loops that clients have received, because the disks are full", "lacking", shortage)
+	m.log.Info("removed files of the cache, or of loops that clients have received, because the disks are full", "lacking", shortage)
 }
 
 // awaitsFreedSpace reports whether the farm takes work despite full disks, because freeFiles has

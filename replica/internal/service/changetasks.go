@@ -4,6 +4,7 @@ import (
 	"farm/internal/api"
 	"farm/replica/apiconv"
 	"farm/replica/internal/route"
+	"farm/scheduler"
 	"farm/scheduler/record"
 )
 
@@ -27,6 +28,14 @@ func (s *Service) changeTasks(call *route.Call, req *api.ChangeTasks) {
 			s.router.Retry(call, err)
 			return
 		}
-		s.answer(call, &api.Reply{Seq: call.Seq, Result: &api.Reply_Refusals{Refusals: apiconv.Refusals(req, results)}})
+		refusals := apiconv.Refusals(req, results)
+		if req.Change != "retry" {
+			s.answer(call, &api.Reply{Seq: call.Seq, Result: &api.Reply_Refusals{Refusals: refusals}})
+			return
+		}
+		s.answerView(call, func(state *scheduler.State) *api.Reply {
+			refusals.FollowedJobs = apiconv.FollowedJobs(state, req.Ids)
+			return &api.Reply{Result: &api.Reply_Refusals{Refusals: refusals}}
+		})
 	})
 }

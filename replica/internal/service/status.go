@@ -91,7 +91,11 @@ func (s *Service) statusFor(ctx context.Context, stale, own bool) *api.Status {
 				node.LeastRoom = store.SpaceToResume(node.LeastRoom)
 			}
 		}
-		status.FileRoom = min(state.FileSpace().Room(), usableDiskSpace(status.Nodes))
+		usable := usableDiskSpace(status.Nodes)
+		if state.HasCachedFiles() { // the cache gives way, and has at most all default files
+			usable = max(usable, usable+state.FileSpace().DefaultBytes()) // max guards against an overflow
+		}
+		status.FileRoom = min(state.FileSpace().Room(), usable)
 		counts := state.Counts()
 		status.Queued, status.Running, status.Succeeded, status.Failed, status.Cancelled = counts.Queued, counts.Running, counts.Succeeded, counts.Failed, counts.Cancelled
 		status.Queues = apiconv.Queues(state, "")

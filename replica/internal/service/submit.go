@@ -1,6 +1,8 @@
 package service
 
 import (
+	"slices"
+
 	"farm/internal/api"
 	"farm/internal/base/net/traceparent"
 	"farm/replica/apiconv"
@@ -97,7 +99,7 @@ func (s *Service) wouldReuseLost(cmd *record.Submit, by string) bool {
 	if isOfStage {
 		return s.values.HasLosses()
 	}
-	return earlier != nil && (s.values.IsLost(earlier.OutputFiles()) || s.values.IsLost(earlier.LargeResult))
+	return earlier != nil && (slices.ContainsFunc(earlier.ProductFiles(), s.values.IsLost) || s.values.IsLost(earlier.LargeResult))
 }
 
 // submitAndWait submits a task and calls the given function when the task has finished. The task

@@ -38,8 +38,8 @@ func (f *chunkFinder) searchProducts(s *scheduler.State, tasks []*record.Task) (
 	return fromAllTasks
 }
 
-// searchFurther looks in the results that a fold task may take besides its own: those of its job that
-// the fold has not reached, up to the first task that has not ended.
+// searchFurther looks for the wanted chunks in the results that a fold task can take besides its own.
+// These are the results that the fold has not reached yet, up to the first unfinished task.
 func (f *chunkFinder) searchFurther(s *scheduler.State, t *record.Task) {
 	job := s.Job(t.Job)
 	if f.missing == 0 || t.FoldOf == "" || job == nil || job.Plan == nil {
@@ -47,7 +47,7 @@ func (f *chunkFinder) searchFurther(s *scheduler.State, t *record.Task) {
 	}
 	from := min(job.FoldAt, job.Inputs)
 	if t.IsRefold() {
-		from = job.Plan.RefoldAt
+		from = min(t.RefoldPosition(), job.Inputs)
 	}
 	for product := range s.Pipelines.OwnProducts(job, record.Span{First: from, Count: job.Inputs - from}) {
 		f.searchManifest(product.Task.LargeResult)
@@ -87,7 +87,9 @@ func eachManifest(s *scheduler.State, t *record.Task, earlierIndex int, from uin
 		last = product.Task
 		read++
 		fn(product.Task.LargeResult)
-		fn(product.Task.OutputFiles())
+		for _, bundle := range product.Task.ProductFiles() {
+			fn(bundle)
+		}
 	}
 	return 0, false
 }

@@ -30,9 +30,14 @@ func (p *Pipelines) FurtherOf(task *record.Task) (further Further) {
 	switch {
 	case job == nil || job.Plan == nil:
 		return Further{}
-	case task.IsRefold() && job.Plan.Refold == record.RefoldRunning:
-		at := job.Plan.RefoldAt
-		return Further{Span: record.Span{First: at, Count: job.Inputs - at}, Resets: at == 0}
+	case job.RefoldsWith(task):
+		at, count := job.Plan.RefoldAt, job.Inputs-job.Plan.RefoldAt
+		if failedTo := job.Plan.SinglyTo; at < failedTo {
+			count = max((failedTo-at)/2, 1)
+		}
+		return Further{Span: record.Span{First: at, Count: count}, Resets: at == job.Plan.ResetAt}
+	case task.IsRefold() && !job.Refolds(): // the retry of a task that the refold has skipped
+		return Further{Span: record.Span{First: task.RefoldPosition(), Count: 1}}
 	case !job.MergesFolds() || job.FoldTasks() != 1 || task.Depth > 0:
 		return Further{}
 	}
@@ -57,19 +62,27 @@ func (p *Pipelines) FurtherOf(task *record.Task) (further Further) {
 
 // OwnProducts returns the products at some positions of an open job, for its fold.
 func (p *Pipelines) OwnProducts(job *record.Job, wanted record.Span) iter.Seq[record.Product] {
-	return p.productsOf(job, wanted, record.Span{}, isInChunks)
+	return p.productsOf(job, record.Spans{wanted}, record.Span{}, isInChunks)
 }
 
 // RefusesFurther reports whether the attempt of a fold task must count for nothing, because it has
 // taken further results. That is so if it has failed, and if those results no longer wait. They then
-// get fold tasks of their own.
+// get fold tasks of their own. A refold task that has failed takes fewer results instead.
 func (p *Pipelines) RefusesFurther(task *record.Task, foldedTo uint64, verdict record.Verdict) bool {
 	job := p.jobs.open[task.Job]
-	if foldedTo == 0 || task.FoldOf == "" || task.IsRefold() || job == nil || job.Plan == nil {
+	if foldedTo == 0 || task.FoldOf == "" || job == nil || job.Plan == nil {
 		return false
 	}
 	status := verdict.Report.Status
 	hasFailed := status == record.Failure || status == record.Permanent || status == record.Blocked
+	if task.IsRefold() {
+		if !hasFailed || !job.RefoldsWith(task) {
+			return false
+		}
+		job.Plan.SinglyTo = min(foldedTo, p.FurtherOf(task).End())
+		p.jobs.Touch(job)
+		return job.Plan.SinglyTo > job.Plan.RefoldAt+1
+	}
 	isOutdated := verdict.Succeeds() && !slices.Contains(p.FurtherOf(task).Stops, foldedTo)
 	if !hasFailed && !isOutdated {
 		return false
@@ -88,7 +101,7 @@ func (js *Jobs) TakeFurther(task *record.Task, foldedTo uint64) {
 	}
 	js.Touch(job)
 	if task.IsRefold() {
-		job.AdvanceRefold(foldedTo)
+		job.AdvanceRefold(task, foldedTo)
 		return
 	}
 	task.TookFurther = true

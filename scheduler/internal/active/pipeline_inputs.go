@@ -7,13 +7,15 @@ import (
 	"slices"
 	"strings"
 
+	"farm/internal/chunk"
+	"farm/internal/work/kinds"
 	"farm/scheduler/record"
 )
 
 // A stage is a job that names earlier jobs, and the product of an input is its result with its
 // created files. A stage uses each earlier job in one of three ways:
 //
-//	FromEach   each input gets the product at its own position
+//	FromEach   each input gets the product at its own position, or those of its members
 //	FromAll    each input gets all products
 //	AfterAll   the stage only waits for the success of the job
 //
@@ -35,6 +37,9 @@ import (
 func (p *Pipelines) Look(job *record.Job, task *record.Task) (found record.StageLookup) {
 	found.Skip, found.Awaits = p.checkWholeJobs(job)
 	if found.Skip != "" || found.Awaits != "" {
+		return found
+	}
+	if found.Refusal = p.explainUnevenFiles(job, task); found.Refusal != "" {
 		return found
 	}
 	// A task that can reuse a result needs the digest: the hash of the products that all inputs of
@@ -70,6 +75,22 @@ func (p *Pipelines) checkWholeJobs(job *record.Job) (skip, awaits string) {
 	return "", awaits
 }
 
+// explainUnevenFiles returns the reason why a task cannot have the files of an earlier stage, or "".
+// The run that makes a stage uneven ends before any task gets its product. So at least that task
+// fails, and no total follows.
+func (p *Pipelines) explainUnevenFiles(job *record.Job, task *record.Task) string {
+	if !task.Options.WorkKind().Has(kinds.Bundles) {
+		return ""
+	}
+	for _, earlier := range p.Followed(job) {
+		if stage := earlier.Stage; stage != nil && stage.Treatment.IsUneven {
+			return fmt.Sprintf("job %s has changed or removed its received files for some inputs, such as %q, and left them alone for others. "+
+				"Those would be missing here: repeat the pipeline with --pass-files for that stage", earlier.ID, stage.Treatment.ChangedFile)
+		}
+	}
+	return ""
+}
+
 // digestPortion is the number of bytes that one log entry hashes for a stage. Each product counts
 // as TaskMemory besides its result.
 const digestPortion = 4 << 20
@@ -87,7 +108,7 @@ func (p *Pipelines) ContinueDigest(job *record.Job) {
 			continue
 		}
 		earlier := p.earlierJob(ref)
-		remaining := record.Span{First: digest.Position, Count: earlier.Inputs - digest.Position}
+		remaining := record.Spans{{First: digest.Position, Count: earlier.Inputs - digest.Position}}
 		var noHint record.Span
 		for product := range p.productsOf(earlier, remaining, noHint, nil) {
 			// A portion ends only between two batches, so that each batch is decoded once.
@@ -108,7 +129,7 @@ func (p *Pipelines) ContinueDigest(job *record.Job) {
 }
 
 // checkPositions examines the earlier jobs from which each input of a task gets the product at its
-// own position (FromEach), and completes the result of Look.
+// own position or those of its members (FromEach), and completes the result of Look.
 func (p *Pipelines) checkPositions(job *record.Job, task *record.Task, found *record.StageLookup) {
 	inputs := task.InputSpan()
 	// All products of such a batch have the same effect below, so one can stand for them.
@@ -125,14 +146,18 @@ func (p *Pipelines) checkPositions(job *record.Job, task *record.Task, found *re
 		// searches.
 		found.Facts.Batches = append(found.Facts.Batches, record.Span{})
 		var lastProducer *record.Task
-		for product := range p.productsOf(earlier, inputs, job.Stage.LastBatch[i], isUniform) {
+		sources := task.SourcesIn(i)
+		for product := range p.productsOf(earlier, sources, job.Stage.LastBatch[i], isUniform) {
 			job.Stage.LastBatch[i] = product.Batch
 			if product.Task != lastProducer { // each task that was read counts for the work budget
 				lastProducer = product.Task
 				found.Cost += record.TaskMemory
 			}
-			index := product.Position - inputs.First
-			if index == 0 {
+			var index uint64 // of the input that needs the product
+			if job.Stage.Shape == record.Paired {
+				index = product.Position - inputs.First
+			}
+			if product.Position == sources[0].First {
 				found.Facts.Batches[i] = product.Batch
 				found.InheritOrder(&product, earlier, job) // the task keeps this input's place in the queue
 			}
@@ -144,10 +169,16 @@ func (p *Pipelines) checkPositions(job *record.Job, task *record.Task, found *re
 				if skipReasons == nil {
 					skipReasons = make([]string, inputs.Count)
 				}
+				if job.Stage.Shape == record.Grouped {
+					product.Skip = fmt.Sprintf("the group lacks input %d of job %s: %s", product.Position, ref.ID, product.Skip)
+				}
 				skipReasons[index] = cmp.Or(skipReasons[index], product.Skip)
 			case task.Options.Fingerprint != nil:
 				found.Sum = product.HashAfter(found.Sum)
 			}
+		}
+		if job.Stage.Shape == record.Grouped { // marks the end of this job's members
+			found.Sum = chunk.HashOf(found.Sum[:])
 		}
 	}
 	// The whole task is skipped only if all its inputs are, and for the same reason.
@@ -171,7 +202,31 @@ func (p *Pipelines) InputsAllowed(job *record.Job, cmd *record.Submit) record.Re
 	if paired := p.pairedJob(job); paired != nil && span.End() > paired.Inputs {
 		return record.Refuse(record.Conflict, "job %s takes its inputs from job %s, which has only %d", job.ID, paired.ID, paired.Inputs)
 	}
+	if !p.areMembers(job.Stage, cmd) {
+		return record.Refuse(record.Invalid, "task %s does not name the right inputs of the earlier jobs of job %s", cmd.ID, job.ID)
+	}
 	return record.Result{Code: record.OK}
+}
+
+// areMembers reports whether the members of a submission suit the shape of its stage.
+func (p *Pipelines) areMembers(stage *record.JobStage, cmd *record.Submit) bool {
+	members := cmd.Options.Members()
+	if stage.Shape == record.Paired {
+		return members == nil
+	}
+	if cmd.MapSpan().Count > 1 || members.SpanCount() > record.MaxMemberSpans {
+		return false
+	}
+	for _, ref := range stage.Earlier {
+		if ref.Use != record.FromEach {
+			break
+		}
+		if len(members) == 0 || !members[0].AreMembers(stage.Shape, p.earlierJob(ref).Inputs) {
+			return false
+		}
+		members = members[1:]
+	}
+	return len(members) == 0
 }
 
 // SealAllowed checks that a stage whose client has submitted all inputs has one for each input of
@@ -183,10 +238,10 @@ func (p *Pipelines) SealAllowed(job *record.Job) record.Result {
 	return record.Result{Code: record.OK}
 }
 
-// pairedJob returns the first earlier job that an open job uses with FromEach, or nil.
+// pairedJob returns the first earlier job whose inputs an open job has too, or nil.
 func (p *Pipelines) pairedJob(job *record.Job) *record.Job {
 	for _, ref := range job.EarlierJobs() {
-		if ref.Use == record.FromEach {
+		if ref.Use == record.FromEach && job.Stage.Shape == record.Paired {
 			return p.earlierJob(ref)
 		}
 	}
@@ -256,16 +311,14 @@ func (p *Pipelines) awaitedJob(task *record.Task) (jobID, taskID string) {
 func (p *Pipelines) Products(task *record.Task, index int, from uint64) iter.Seq[record.Product] {
 	ref := p.EarlierOf(task)[index]
 	earlier := p.earlierJob(ref)
-	var wanted, hint record.Span // wanted stays empty for AfterAll
+	var wanted record.Spans // it stays empty for AfterAll
 	switch ref.Use {
 	case record.FromEach:
-		wanted = task.InputSpan()
-		hint = task.StageFacts().BatchIn(index)
+		wanted = task.SourcesIn(index)
 	case record.FromAll:
-		wanted.Count = earlier.Inputs
+		wanted = record.Spans{{Count: earlier.Inputs}}
 	}
-	from = min(max(from, wanted.First), wanted.End())
-	return p.productsOf(earlier, record.Span{First: from, Count: wanted.End() - from}, hint, isInChunks)
+	return p.productsOf(earlier, wanted.From(from), task.StageFacts().BatchIn(index), isInChunks)
 }
 
 func isInChunks(batch *record.Task) bool {
@@ -281,29 +334,30 @@ func (p *Pipelines) FirstProducer(task *record.Task, index int) *record.Task {
 }
 
 // productsOf returns the products at the wanted positions of a job. It ends early if a batch is
-// missing. The hint is a guess at the batch that has the first position, and can be empty or wrong.
-// The first product of a batch stands for the following ones too if isWhole, which can be nil, says so.
-func (p *Pipelines) productsOf(job *record.Job, wanted, hint record.Span, isWhole func(*record.Task) bool) iter.Seq[record.Product] {
+// missing. The hint is a guess at a batch near the first position, and can be empty or wrong.
+// If isWhole reports true for a batch, one product stands for the following ones too. It can be nil.
+func (p *Pipelines) productsOf(job *record.Job, wanted record.Spans, hint record.Span, isWhole func(*record.Task) bool) iter.Seq[record.Product] {
 	return func(yield func(record.Product) bool) {
 		var batch *record.StoredOutcome
-		var batchSpan record.Span
-		for position := wanted.First; position < wanted.End(); position++ {
-			if position >= batchSpan.End() {
-				task := p.batchAt(job, position, hint)
-				if task == nil {
+		batchSpan := hint
+		for _, span := range wanted {
+			for position := span.First; position < span.End(); position++ {
+				if batch == nil || position >= batchSpan.End() {
+					task := p.batchAt(job, position, batchSpan)
+					if task == nil {
+						return
+					}
+					batch, batchSpan = &record.StoredOutcome{Task: task}, task.InputSpan()
+				}
+				product := p.productAt(job, batch, batchSpan, position)
+				if isWhole != nil && isWhole(batch.Task) {
+					product.Following = min(batchSpan.End(), span.End()) - position - 1
+				}
+				if !yield(product) {
 					return
 				}
-				batch = &record.StoredOutcome{Task: task}
-				batchSpan = task.InputSpan()
+				position += product.Following
 			}
-			product := p.productAt(job, batch, batchSpan, position)
-			if isWhole != nil && isWhole(batch.Task) {
-				product.Following = min(batchSpan.End(), wanted.End()) - position - 1
-			}
-			if !yield(product) {
-				return
-			}
-			position += product.Following
 		}
 	}
 }
@@ -312,8 +366,9 @@ func (p *Pipelines) productsOf(job *record.Job, wanted, hint record.Span, isWhol
 const maxBatch = 65_536
 
 // batchAt returns the task of a map whose batch has a position, or nil. The ID of such a task is
-// "<job>.<first position>". So unless the hint is right, batchAt tries the IDs from that position
-// downwards.
+// "<job>.<first position>". So batchAt tries the IDs from that position downwards, which is quick for
+// small batches. In turn it goes from batch to batch, which is quick for large ones. That way begins
+// at the hint if it lies before the position, and otherwise at the first batch.
 func (p *Pipelines) batchAt(job *record.Job, position uint64, hint record.Span) *record.Task {
 	beginningAt := func(first uint64) *record.Task {
 		task := p.tasks.Find(inputTaskID(job.ID, first))
@@ -322,11 +377,9 @@ func (p *Pipelines) batchAt(job *record.Job, position uint64, hint record.Span) 
 		}
 		return task
 	}
-	if hint.First <= position && position < hint.End() {
-		// The batch may have been divided since.
-		if task := beginningAt(hint.First); task != nil && position < task.InputSpan().End() {
-			return task
-		}
+	var next uint64 // where the next batch of that way begins; beyond the position if the way has ended
+	if hint.First <= position {
+		next = hint.First
 	}
 	for distance := range min(position+1, maxBatch) {
 		if task := beginningAt(position - distance); task != nil {
@@ -334,6 +387,18 @@ func (p *Pipelines) batchAt(job *record.Job, position uint64, hint record.Span) 
 				return nil
 			}
 			return task
+		}
+		if next > position {
+			continue
+		}
+		task := beginningAt(next)
+		switch {
+		case task == nil:
+			next = position + 1
+		case position < task.InputSpan().End():
+			return task
+		default:
+			next = task.InputSpan().End()
 		}
 	}
 	return nil

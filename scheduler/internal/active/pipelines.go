@@ -51,6 +51,10 @@ func (p *Pipelines) OpenAllowed(cmd *record.OpenJob, level uint64) record.Result
 		return record.Refuse(record.Invalid, "jobs can have earlier jobs only from feature level %d on", since.StagedJobs)
 	case len(cmd.Earlier) > record.MaxEarlierJobs:
 		return record.Refuse(record.Limit, "the job names %d earlier jobs, the limit is %d", len(cmd.Earlier), record.MaxEarlierJobs)
+	case cmd.Shape != record.Paired && level < since.ShapedStages:
+		return record.Refuse(record.Invalid, "stages can group and spread only from feature level %d on", since.ShapedStages)
+	case cmd.Shape != record.Paired && (cmd.Shape > record.Grouped || len(cmd.Earlier) == 0 || cmd.Earlier[0].Use != record.FromEach):
+		return record.Refuse(record.Invalid, "only a stage that takes the inputs of an earlier job can group or spread them")
 	case !slices.IsSortedFunc(cmd.Earlier, byUse):
 		return record.Refuse(record.Invalid, "the earlier jobs are not in the order of their uses")
 	}
@@ -60,7 +64,7 @@ func (p *Pipelines) OpenAllowed(cmd *record.OpenJob, level uint64) record.Result
 		if r := earlierJobAllowed(ref, earlier); r.Code != record.OK {
 			return r
 		}
-		if ref.Use != record.FromEach {
+		if ref.Use != record.FromEach || cmd.Shape != record.Paired {
 			continue
 		}
 		// Each input of the stage gets the product at its position from all these jobs.
@@ -90,12 +94,12 @@ func earlierJobAllowed(ref record.EarlierJob, earlier *record.Job) record.Result
 }
 
 // Link makes a new job a stage, and links its earlier jobs to it.
-func (p *Pipelines) Link(job *record.Job, earlier []record.EarlierJob) {
-	if len(earlier) == 0 {
+func (p *Pipelines) Link(job *record.Job, cmd *record.OpenJob) {
+	if len(cmd.Earlier) == 0 {
 		return
 	}
-	job.Stage = &record.JobStage{Earlier: slices.Clone(earlier)}
-	for i, ref := range earlier {
+	job.Stage = &record.JobStage{Earlier: slices.Clone(cmd.Earlier), Shape: cmd.Shape}
+	for i, ref := range cmd.Earlier {
 		link := jobLink{earlier: ref.ID, later: job.ID, created: p.jobs.Find(ref.ID).Created, holds: true}
 		job.Stage.Earlier[i].Created = link.created
 		if p.rec.Get(link.key()) == nil { // a stage can use one job in two ways
@@ -137,6 +141,16 @@ func (p *Pipelines) Release(job *record.Job) {
 		p.rec.Put(released.key(), released.encode())
 		record.AddToCount(p.holds, ref.ID, -1)
 	}
+}
+
+// Followed returns the earlier jobs whose products a stage takes, as far as the farm has them.
+func (p *Pipelines) Followed(job *record.Job) (jobs []*record.Job) {
+	for _, ref := range job.EarlierJobs() {
+		if earlier := p.earlierJob(ref); earlier != nil && ref.Use != record.AfterAll {
+			jobs = append(jobs, earlier)
+		}
+	}
+	return jobs
 }
 
 // Unlink removes the links from the earlier jobs of a job whose record is being removed.

@@ -63,6 +63,11 @@ func (r ReusableTasks) Remove(task *record.Task) {
 	}
 }
 
+// Offers reports whether later tasks can get the result of a task with a fingerprint.
+func (r ReusableTasks) Offers(task *record.Task) bool {
+	return slices.Contains(r.List(task.Options.Fingerprint.Key()), task.ID)
+}
+
 // List returns the IDs of the tasks with a key, the oldest first.
 func (r ReusableTasks) List(key chunk.Hash) []string {
 	b := r.rec.Get(reusableKey(key))
@@ -152,6 +157,9 @@ func (js *Jobs) ReuseResult(earlier, task *record.Task, level uint64) {
 		if level >= since.StagedJobs {
 			fingerprint.RanAt = earlier.Finished
 		}
+	}
+	if level >= since.CachedResults { // the earlier job may have had no reuse
+		fingerprint.Reuse = true
 	}
 	task.Options.Fingerprint = &fingerprint
 	task.LargeResult = earlier.LargeResult

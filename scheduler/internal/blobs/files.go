@@ -252,8 +252,8 @@ func (f *FileStore) LoadTotals() (err error) {
 //   - They do not count when other work asks for space, nor when a loop decides whether to drop its
 //     old files.
 //
-// A value leaves that budget for good as soon as other work holds it too, for example a job with
-// --out-dir that reuses the result.
+// A value leaves that budget as soon as other work holds it too, for example a job with --out-dir
+// that reuses the result. It returns when only the cache of results has it.
 //
 //	ad          the bytes of all default files
 //	ad/<hash>   the size of a value that counts as default files
@@ -276,14 +276,18 @@ func (f *FileStore) defaultRoom(space uint64) uint64 {
 	return min(leftOfSpace, leftForAllFiles)
 }
 
+// FitsByDefault reports whether default files fit. m can be nil.
+func (f *FileStore) FitsByDefault(m *chunk.Manifest, space uint64) bool {
+	return m == nil || m.Size <= f.defaultRoom(space) || f.References(ValueID(m)) > 0
+}
+
 // admitDefault checks that default files fit. m can be nil.
 func (f *FileStore) admitDefault(m *chunk.Manifest, space uint64) record.Result {
-	room := f.defaultRoom(space)
-	if m == nil || m.Size <= room || f.References(ValueID(m)) > 0 {
+	if f.FitsByDefault(m, space) {
 		return record.Result{Code: record.OK}
 	}
 	return record.Refuse(record.Limit, `the created files have %d bytes, but only %d are left for files that farm keeps by default: `+
-		`free space with "farm job remove", or discard the files with --keep-files=false (DiscardFiles)`, m.Size, room)
+		`free space with "farm job remove", or discard the files with --keep-files=false (DiscardFiles)`, m.Size, f.defaultRoom(space))
 }
 
 // HoldCreated adds a reference to the files that a task has created. byDefault means that nobody
@@ -295,10 +299,27 @@ func (f *FileStore) HoldCreated(m *chunk.Manifest, byDefault bool) {
 	}
 	id := ValueID(m)
 	if isFirst := f.addReference(id, m); isFirst {
-		f.putNumber(defaultKey(id), m.Size)
-		f.defaultBytes += m.Size
-		f.putNumber(defaultBytesKey, f.defaultBytes)
+		f.markDefault(id, m.Size)
 	}
+}
+
+// IsDefault reports whether a value counts as default files.
+func (f *FileStore) IsDefault(m *chunk.Manifest) bool {
+	return f.rec.Get(defaultKey(ValueID(m))) != nil
+}
+
+// MarkDefaultAt lets a value count as default files, if it has exactly the given number of references.
+// The caller knows that none of these asks to keep it any longer.
+func (f *FileStore) MarkDefaultAt(m *chunk.Manifest, references uint64) {
+	if id := ValueID(m); f.References(id) == references && !f.IsDefault(m) {
+		f.markDefault(id, m.Size)
+	}
+}
+
+func (f *FileStore) markDefault(id chunk.Hash, size uint64) {
+	f.putNumber(defaultKey(id), size)
+	f.defaultBytes += size
+	f.putNumber(defaultBytesKey, f.defaultBytes)
 }
 
 // unmarkDefault takes a value out of the budget of default files, if it is there.
@@ -346,6 +367,9 @@ func (s FileSpace) ForDefault(usable uint64) uint64 {
 	space := s.files.defaultBytes + s.files.chunks.leasedBytes + min(usable, record.MaxFileBytes)
 	return max(min(space/2, record.MaxDefaultFileBytes), 1)
 }
+
+// DefaultBytes returns the size of all default files, which include those of the cache.
+func (s FileSpace) DefaultBytes() uint64 { return s.files.defaultBytes }
 
 // DefaultRoom returns the bytes of further default files that fit into a result of ForDefault.
 func (s FileSpace) DefaultRoom(space uint64) uint64 { return s.files.defaultRoom(space) }

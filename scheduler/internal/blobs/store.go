@@ -197,6 +197,11 @@ func (s *Store) OutputFilesAllowed(task *record.Task, report *record.Complete, l
 	if report.Files != nil && !task.Options.WorkKind().Has(kinds.KeptFiles) {
 		return record.Refuse(record.Invalid, "a task of this kind cannot have output files")
 	}
+	// The earlier jobs hold the bundles that a task of a stage has received.
+	isUnknown := func(passed record.PassedFiles) bool { return s.Files.References(ValueID(&passed.Bundle)) == 0 }
+	if len(report.Passed) > 0 && (level < since.PassedFiles || !task.IsOfStage() || slices.ContainsFunc(report.Passed, isUnknown)) {
+		return record.Refuse(record.Invalid, "the task passes on files that the farm does not have")
+	}
 	if report.HasDefaultFiles(level) {
 		if r := s.Files.admitDefault(report.Files, report.DefaultSpace); r.Code != record.OK {
 			return r
@@ -218,5 +223,23 @@ func (s *Store) HoldOutputFiles(task *record.Task, manifest *chunk.Manifest, byD
 	if manifest != nil {
 		s.Files.HoldCreated(manifest, byDefault)
 		task.Options.Files = manifest
+	}
+}
+
+// HoldPassed gives a task that succeeds the received files that it passes on. byDefault means that
+// nobody has asked to keep them.
+func (s *Store) HoldPassed(task *record.Task, passed []record.PassedFiles, byDefault bool) {
+	for i := range passed {
+		s.Files.HoldCreated(&passed[i].Bundle, byDefault)
+	}
+	if len(passed) > 0 {
+		task.Options.SetPassed(passed)
+	}
+}
+
+// ReleaseProduct releases the created and the passed files of a task that is being removed.
+func (s *Store) ReleaseProduct(task *record.Task) {
+	for _, bundle := range task.ProductFiles() {
+		s.Files.Release(bundle, noSpare)
 	}
 }

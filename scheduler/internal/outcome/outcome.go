@@ -22,6 +22,9 @@ const (
 	outcomeEncoded   = 150
 	outcomeDiscarded = 525
 	outcomeExact     = 2537
+	outcomeTreatment = 2540
+	outcomeChanged   = 2541
+	outcomeLostLink  = 2542
 
 	inputIndex = 1
 	inputError = 2
@@ -37,6 +40,7 @@ type Outcome struct {
 	Error     Error         // the error of the task itself
 	Failed    map[int]Error // the errors of single inputs, by their index in the batch
 	Discarded bool          // the task has not kept its created files
+	LostLink  bool          // the task has created a link that is not among its files
 
 	// These lists have the results of a batch by the index of the input. Each list is one form of
 	// the results, from the field of api.Outcome with the same name. results has JSON.
@@ -63,11 +67,26 @@ func Read(b []byte) *Outcome {
 			o.encoded = append(o.encoded, value.bytes)
 		case outcomeDiscarded:
 			o.Discarded = len(value.bytes) > 0
+		case outcomeLostLink:
+			o.LostLink = len(value.bytes) > 0
 		case outcomeExact:
 			o.exact = append(o.exact, value.bytes)
 		}
 	}
 	return o
+}
+
+// ReadTreatment returns the fields Treatment and ChangedFile of an outcome.
+func ReadTreatment(b []byte) (byFeed []string, changedFile string) {
+	for number, value := range fields(b) {
+		switch number {
+		case outcomeTreatment:
+			byFeed = append(byFeed, string(value.bytes))
+		case outcomeChanged:
+			changedFile = string(value.bytes)
+		}
+	}
+	return byFeed, changedFile
 }
 
 // Result returns the JSON of an input's result in a batch, or nil.

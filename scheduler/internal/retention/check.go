@@ -46,6 +46,8 @@ func (r *Store) Check(each eachRecord) {
 		name := key[len(classPrefix):]
 		return checkAmount(r.classes.total(name), foundByClass[name])
 	})
+	r.checkCache(each)
+
 	// A longer retention period of a job must not outlast that job.
 	each(jobKeepPrefix, func(key string, b []byte) error {
 		jobID := key[len(jobKeepPrefix):]

@@ -41,6 +41,12 @@
 // no classes, and tasks with Keep are kept tasks. They remain so after an upgrade, and nothing
 // displaces them any more.
 //
+// # The cache
+//
+// The results that the farm keeps beyond its promises are a cache: those of jobs with reuse after they
+// have expired, and those of earlier stages after their later stages have succeeded. They make room
+// for new files (cache.go).
+//
 // # When the scheduler calls it
 //
 // The rules of package scheduler call these methods of [Store]:

@@ -281,6 +281,7 @@ func (r *Store) expireJob(id string, at record.Moment) (done bool) {
 
 // expireTask removes a finished task that no user has asked to remove.
 func (r *Store) expireTask(id string, at record.Moment) {
+	r.cacheResult(id, at)
 	task := r.removeFinished(id)
 	r.expiredFailures.count(task, at)
 	r.markExpiredMessage(task)
@@ -365,5 +366,5 @@ func (r *Store) ReleaseFinished(task *record.Task, at record.Moment) {
 	r.Bindings().release(task)
 	r.checkpoints.Remove(task.ID)
 	r.blobs.ReleaseTask(task, at.Now)
-	r.blobs.Files.Release(task.OutputFiles(), releaseAtOnce)
+	r.blobs.ReleaseProduct(task)
 }

@@ -141,7 +141,11 @@ func (r *Store) RemoveJobEntry(job *record.Job) { r.removeEntry(listedJob, job.I
 // DeleteJob removes the record of a finished job that cannot be opened again.
 func (r *Store) DeleteJob(id string, at record.Moment) {
 	if at.Level >= since.StagedJobs {
-		r.live.Pipelines.Unlink(r.job(id))
+		job := r.job(id)
+		r.live.Pipelines.Unlink(job)
+		if at.Level >= since.CachedResults {
+			r.rec.Delete(spentKey(job))
+		}
 	}
 	r.rec.Delete(jobPrefix + id)
 	if at.Level >= since.RetentionByOutcome {

@@ -43,14 +43,21 @@ type removableBundle struct {
 	part        *record.Task // it holds the same files, and must go too; can be nil
 }
 
-// FreeFiles removes the oldest bundles that clients have received, until it has freed the requested
-// bytes. isFull means that the farm refuses work because its disks are full.
+// FreeFiles removes files of the cache, and then the oldest bundles that clients have received, until it
+// has freed the requested bytes. isFull means that the farm refuses work because its disks are full.
 func (r *Store) FreeFiles(cmd *record.FreeFiles, isFull bool, at record.Moment) record.Result {
 	if at.Level < since.YieldingFiles {
 		return record.Refuse(record.Invalid, "files give way only from feature level %d on", since.YieldingFiles)
 	}
-	bundles := r.removableBundles(isFull, at)
 	var freedBytes uint64
+	if before := r.blobs.Files.Bytes(); at.Level >= since.CachedResults {
+		isDone := r.evictUntil(func() bool { return before-r.blobs.Files.Bytes() >= cmd.Bytes }, at)
+		if !isDone {
+			return record.Result{Code: record.OK}
+		}
+		freedBytes = before - r.blobs.Files.Bytes()
+	}
+	bundles := r.removableBundles(isFull, at)
 	for count := 0; count < maxFreedBundles && freedBytes < cmd.Bytes && len(bundles) > 0; count++ {
 		oldest := 0
 		for i := range bundles {
@@ -73,7 +80,7 @@ func (r *Store) FreeFiles(cmd *record.FreeFiles, isFull bool, at record.Moment) 
 
 // CanFreeFiles reports whether FreeFiles would remove files.
 func (r *Store) CanFreeFiles(isFull bool, at record.Moment) bool {
-	return len(r.removableBundles(isFull, at)) > 0
+	return r.HasCachedFiles() || len(r.removableBundles(isFull, at)) > 0
 }
 
 // removableBundles returns the oldest bundle of each loop history, if it can be removed.

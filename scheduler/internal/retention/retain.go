@@ -28,6 +28,7 @@ func (r *Store) RetainTask(task *record.Task, size uint64, at record.Moment) {
 		r.rec.Put(key, encodeID(task.ID))
 	}
 	active.NewReusableTasks(r.rec).Add(task, at.Level)
+	r.updateCache(task, at)
 	r.dismissRepaired(task, at.Level)
 	if at.Level >= since.RetentionByOutcome {
 		r.retainByOutcome(task, entry, at)
@@ -54,7 +55,7 @@ func listedKind(task *record.Task) byte {
 // hasValues reports whether a finished task has a large result, attachments, output files or a
 // reusable result.
 func hasValues(task *record.Task) bool {
-	return task.LargeResult != nil || task.HoldsAttachments() || task.OutputFiles() != nil || task.Reusable()
+	return task.LargeResult != nil || task.HoldsAttachments() || task.ProductFiles() != nil || task.Reusable()
 }
 
 // retainByOutcome chooses the place for l, the entry of a task that has just become final.

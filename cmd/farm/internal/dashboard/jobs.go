@@ -296,13 +296,55 @@ func (l *jobFailures) add(f *tasks.InputError) {
 	}
 	*rows = append(*rows, failedInput{
 		Position: f.Position, Fold: f.Fold, Joined: f.Joined, Task: f.Task,
-		Input: clip(string(f.Input), maxLine), Error: failureLine(f.Err.Error()),
+		Input: inputText(f.Input), Error: failureLine(f.Err.Error()),
 	})
+}
+
+// inputText returns an input for a table. A job that runs once has the input null, which is no news.
+func inputText(input json.RawMessage) string {
+	if string(input) == "null" {
+		return ""
+	}
+	return clip(string(input), maxLine)
 }
 
 type jobResults struct {
 	Value display
 	Pager pager
+	Files *jobFiles // nil if the job has none
+}
+
+// maxListedFiles is the number of inputs whose files the page of a job counts, and of the names that
+// it shows.
+const maxListedFiles = 20
+
+// jobFiles describes the files of a job's first inputs.
+type jobFiles struct {
+	Names []string
+	Count int
+	Bytes int64
+	More  bool // further inputs can have files too
+}
+
+// loadFiles describes the files of a page of results. isWhole means that the page has all results of
+// its job. The result is nil if the job has no files.
+func loadFiles(ctx context.Context, c *tasks.Client, results []tasks.InputResult, isWhole bool) *jobFiles {
+	withFiles := slices.DeleteFunc(slices.Clone(results), func(r tasks.InputResult) bool { return !r.HasFiles() })
+	if len(withFiles) == 0 && isWhole {
+		return nil
+	}
+	list, err := c.ListFiles(ctx, withFiles[:min(len(withFiles), maxListedFiles)])
+	files := &jobFiles{Count: len(list), More: !isWhole || len(withFiles) > maxListedFiles}
+	for _, file := range list {
+		files.Bytes += file.Size
+		if len(files.Names) < maxListedFiles {
+			files.Names = append(files.Names, clip(file.Path, maxLine))
+		}
+	}
+	if err != nil { // the download reports the cause, and the page must still show the results
+		files.More = true
+	}
+	return files
 }
 
 // loadResults reads the results that begin at a cursor. The charts show all of them. The table
@@ -324,7 +366,7 @@ func loadResults(ctx context.Context, c *tasks.Client, job *tasks.Job, cursor st
 	for i, r := range page.Results[start:end] {
 		row := &table.Rows[i]
 		row.Task, row.State = r.Task, r.State
-		row.Cells = append([]string{clip(string(r.Input), maxLine)}, row.Cells...)
+		row.Cells = append([]string{inputText(r.Input)}, row.Cells...)
 		if r.Error != nil && errors.Is(r.Error, tasks.ErrSkipped) {
 			row.State = "skipped"
 		}
@@ -337,7 +379,11 @@ func loadResults(ctx context.Context, c *tasks.Client, job *tasks.Job, cursor st
 	rowPager.First += firstPosition
 	rowPager.Last += firstPosition
 	rowPager.Total = max(int(job.Inputs), firstPosition+rowPager.Total)
-	return &jobResults{Value: display{Charts: chartsOf(firstPosition, values, chartHeight), Grid: table}, Pager: rowPager}, nil
+	results := &jobResults{Value: display{Charts: chartsOf(firstPosition, values, chartHeight), Grid: table}, Pager: rowPager}
+	if job.KeepFiles {
+		results.Files = loadFiles(ctx, c, page.Results, cursor == "" && page.Next == "")
+	}
+	return results, nil
 }
 
 func retryJob(ctx context.Context, v *visit) (next, message string, err error) {

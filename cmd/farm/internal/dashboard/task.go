@@ -233,3 +233,6 @@ func removeTask(ctx context.Context, v *visit) (next, message string, err error)
 	}
 	return "tasks?state=failed", fmt.Sprintf("Task %s is removed.", v.arg("id")), nil
 }
+
+// IsSkipped reports whether the task has not run, because an earlier job of its pipeline lacks a result.
+func (d *taskData) IsSkipped() bool { return errors.Is(d.Err(), tasks.ErrSkipped) }

@@ -40,8 +40,11 @@ type JobStart struct {
 	KeepFailedFiles bool     `json:"keep_failed_files,omitempty" about:"like keep_files, but also for failed runs"`
 	Reuse           bool     `json:"reuse,omitempty" about:"whether an input gets the result of an earlier run with the same work"`
 
-	From    []string `json:"from,omitempty" about:"earlier jobs, instead of inputs: each of their inputs runs as soon as it has succeeded there, with its results and files. The field after names jobs that only have to succeed first"`
+	From    []string `json:"from,omitempty" about:"earlier jobs: each of their inputs runs as soon as it has succeeded there, with its results and files. If the job has inputs too, it combines each of them with each of those. The field after names jobs that only have to succeed first"`
 	FromAll []string `json:"from_all,omitempty" about:"earlier jobs that must succeed first, and whose results and files each run gets together"`
+	GroupBy []string `json:"group_by,omitempty" about:"placeholders such as {sample}: the job has one input for each different key among the inputs of from, with the results and files of all its members"`
+
+	PassFiles bool `json:"pass_files,omitempty" about:"whether the command passes on the files of earlier jobs that it has not changed"`
 
 	Speculate *bool `json:"speculate,omitempty" about:"whether a slow input gets a second attempt on an idle worker, as with --speculate"`
 
@@ -195,8 +198,8 @@ func (s *JobStart) checkInputs() error {
 	switch {
 	case s.Inputs == nil && s.Files == nil && len(s.From)+len(s.FromAll)+len(s.After) == 0:
 		return badRequest("the job has no inputs: it needs inputs, files or from")
-	case len(s.From) > 0 && (s.Inputs != nil || s.Files != nil || s.Attach != nil):
-		return badRequest("the field from gives the job its inputs, so it cannot have inputs, files or attach")
+	case len(s.From) > 0 && (s.Files != nil || s.Attach != nil):
+		return badRequest("the field from gives the job its inputs, so it cannot have files or attach")
 	case s.Files != nil && (s.Inputs != nil || s.Attach != nil):
 		return badRequest("the field files gives the job its inputs, so it cannot have inputs or attach")
 	case len(s.Files)+len(s.Attach) > 0 && len(s.Command) == 0:
@@ -242,7 +245,7 @@ func (s *JobStart) toMap(files *archive) (spec tasks.Map, inputs jsonList, err e
 	// IgnoreExported keeps the node's own environment out of the check of a command's variables.
 	spec = tasks.Map{Source: s.Source, Call: s.Call, Handler: s.Handler, Command: s.Command, Shell: s.Shell, Bash: s.Bash, Env: s.Env, Grants: s.Uses, Args: s.Args,
 		Engine: s.Engine, Strict: s.Strict, KeepFailedFiles: s.KeepFailedFiles, Reuse: s.Reuse,
-		From: s.From, FromAll: s.FromAll, After: s.After,
+		From: s.From, FromAll: s.FromAll, After: s.After, GroupBy: s.GroupBy, PassFiles: s.PassFiles,
 		Chunk: s.Chunk, Concurrency: s.Concurrency, StopAfter: s.stopAfter(), Speculate: s.Speculate,
 		FoldNamespace: s.FoldNamespace, FoldCall: s.FoldCall, FoldAnyOrder: s.FoldAnyOrder, Continue: s.FoldContinue, IgnoreExported: true}
 	if s.KeepFiles != nil {

@@ -482,6 +482,7 @@ type JobJSON struct {
 
 	From         []string    `json:"from,omitempty" about:"jobs of which each input gets its own result (--from)"`
 	FromAll      []string    `json:"from_all,omitempty" about:"jobs of which each input gets all results (--from-all)"`
+	GroupBy      []string    `json:"group_by,omitempty" about:"placeholders by which it groups the inputs of from (--group-by)"`
 	After        []string    `json:"after,omitempty" about:"further jobs that must succeed first (--after)"`
 	Skipped      uint64      `json:"skipped,omitempty" about:"number of inputs that have not run, because an earlier job lacks a result"`
 	SkippedTasks uint64      `json:"skipped_tasks,omitempty" about:"number of tasks that have skipped inputs and no failed one"`
@@ -534,7 +535,7 @@ func Job(j *tasks.Job) JobJSON {
 		StoredBytes: j.StoredBytes, Running: j.Running, RemainingSeconds: j.Remaining().Seconds(), Waiting: jobWait(j),
 		LeastRetries: j.LeastRetries, Stragglers: stragglers(j), Workers: jobWorkers(j),
 		SecondAttempts: j.SecondAttempts, SecondAttemptsWon: j.SecondAttemptsWon, ExtraSeconds: j.ExtraTime.Seconds(),
-		From: from, FromAll: fromAll, After: after,
+		From: from, FromAll: fromAll, After: after, GroupBy: j.GroupBy(),
 		Skipped: j.Skipped, SkippedTasks: j.SkippedTasks, Stages: Pipeline(j.Stages()).Stages,
 	}
 }

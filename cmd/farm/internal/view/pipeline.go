@@ -3,11 +3,13 @@ package view
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"strings"
 
 	"farm/cmd/farm/internal/view/console"
 	"farm/internal/base/text"
 	"farm/internal/base/text/present"
+	"farm/internal/work/group"
 	"farm/tasks"
 )
 
@@ -22,6 +24,7 @@ type StageJSON struct {
 	State     string       `json:"state" about:"state of the job"`
 	From      []string     `json:"from,omitempty" about:"jobs of which each input gets its own result (--from)"`
 	FromAll   []string     `json:"from_all,omitempty" about:"jobs of which each input gets all results (--from-all)"`
+	GroupBy   []string     `json:"group_by,omitempty" about:"placeholders by which it groups the inputs of from (--group-by)"`
 	After     []string     `json:"after,omitempty" about:"further jobs that must succeed first (--after)"`
 	Inputs    uint64       `json:"inputs" about:"number of inputs"`
 	Done      uint64       `json:"done" about:"number of inputs with a result"`
@@ -38,6 +41,7 @@ func Pipeline(stages []*tasks.Job) (p PipelineJSON) {
 		s := StageJSON{ID: j.ID, State: j.State, Inputs: j.Inputs, Done: j.Done, Skipped: j.Skipped,
 			Failed: j.FailedTasks(), Cancelled: j.Cancelled + j.FoldCancelled, Running: j.Running, Waiting: jobWait(j)}
 		s.From, s.FromAll, s.After = j.Earlier()
+		s.GroupBy = j.GroupBy()
 		p.Stages = append(p.Stages, s)
 	}
 	return p
@@ -54,9 +58,30 @@ func EarlierText(j *tasks.Job) string {
 	}
 	from, fromAll, after := j.Earlier()
 	add("from", from)
+	if keys := j.GroupBy(); len(keys) > 0 {
+		parts[0] += " by " + strings.Join(keys, " ")
+	}
 	add("from all of", fromAll)
 	add("after", after)
 	return strings.Join(parts, "; ")
+}
+
+// StageName returns the ID of a job, and its program too if farm has generated that ID.
+func StageName(j *tasks.Job) string {
+	program := cmp.Or(ProgramIn(j.Command), j.Call)
+	if !group.IsGenerated(j.ID) || program == "" {
+		return j.ID
+	}
+	return j.ID + " (" + present.Visible(text.Clip(program, maxStageWork)) + ")"
+}
+
+// shellStart matches the beginning of a line that lets a shell run a script.
+var shellStart = regexp.MustCompile(`^(\S*/)?(ba)?sh .*?-c '?`)
+
+// ProgramIn returns the first word of a command line, or of the script that it gives to a shell.
+func ProgramIn(line string) string {
+	program, _, _ := strings.Cut(strings.TrimSpace(shellStart.ReplaceAllString(line, "")), " ")
+	return strings.Trim(program, "';\n")
 }
 
 // WaitsText returns a text such as "waits for job a", or "" if the job does not wait.

@@ -217,7 +217,6 @@ func (ex *execution) collect(folder *workdir.Folder, namedFiles *named.Run) (non
 	if attempt.DiscardsFiles() {
 		folder.Count(ex.cancelCtx, &attempt.Lost)
 	}
-	folder.CountHome(ex.cancelCtx, &attempt.Lost)
 	// If the command has also created files, it may have replaced the removed one, as gzip does.
 	if name := folder.Removed(); name != "" && !folder.HasCreated(ex.ctx) {
 		attempt.Notice = fmt.Sprintf("warning: the command has removed only its private copy of %.200q, and your file remains; --here runs it on your own files", name)

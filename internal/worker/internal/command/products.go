@@ -16,8 +16,8 @@ import (
 // command's standard input, and adds their files to the contents of its folder. It can be repeated.
 //
 // Each feed of the task names one earlier job. If the first feed gives the command the product at
-// its own position, standard input has only that result. If it gives all products (Feed.All),
-// standard input has the results of all feeds, one after the other.
+// its own position, standard input has only that result. If it gives those of a group, or all
+// products, standard input has the results of all such feeds, one after the other.
 func (ex *execution) readProducts(contents *workdir.Contents) error {
 	attempt := ex.attempt.Attempt
 	ex.stdin.Close() // discards what an earlier call has written
@@ -27,14 +27,13 @@ func (ex *execution) readProducts(contents *workdir.Contents) error {
 		if feed.Shared {
 			files = &contents.Common
 		}
-		want := agent.Wanted{Results: i == 0 || attempt.Assign.Feeds[0].All, Files: agent.WantsFiles(attempt, i)}
+		first := attempt.Assign.Feeds[0]
+		want := agent.Wanted{Results: i == 0 || (first.All && feed.Grouped == first.Grouped), Files: agent.WantsFiles(attempt, i)}
 		err := ex.Agent.EachProduct(ex.ctx, attempt, i, want, func(product agent.Product) error {
 			if product.Refusal != nil {
 				return mapjob.InputError{TaskError: product.Refusal}
 			}
-			if product.Files != nil {
-				*files = append(*files, mapjob.Files{Job: feed.Job, Position: product.Position, Bundle: product.Files})
-			}
+			*files = append(*files, product.Files...)
 			if !want.Results {
 				return nil
 			}

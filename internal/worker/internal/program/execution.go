@@ -356,19 +356,21 @@ func (x *execution) checkSignals(failure *outcome.Failure, ran time.Duration) er
 }
 
 // countFiles counts the files that a successful exchange has left in the private folder and in
-// HOME. It returns a failure if a batch would lose files that it must keep.
-func (x *execution) countFiles() (failure *outcome.Failure) {
+// HOME, unless the task keeps them. It returns a failure if a batch would lose files that it must keep.
+func (x *execution) countFiles() *outcome.Failure {
 	p := x.process
-	if !p.folderUnchanged {
-		failure = x.countLostFiles()
-	}
 	// A process that delivers direct messages looks at HOME itself, and ends after a call that adds
 	// an entry.
 	isHomeWatched := x.attempt.OnFastPath && p.knowsDirectMessages && p.requests > 1 && p.death == nil
-	if !isHomeWatched {
-		p.folder.CountHome(x.ctx, &x.attempt.Lost)
+	// The report must say what has become of the common files of a stage.
+	reportsCommon := x.stage != nil && len(x.stage.CommonFiles) > 0 && !x.attempt.DiscardsFiles()
+	if p.folderUnchanged && (reportsCommon || (!isHomeWatched && p.folder.HasFilesInHome(x.ctx))) {
+		p.folderUnchanged = false
 	}
-	return failure
+	if p.folderUnchanged {
+		return nil
+	}
+	return x.countLostFiles()
 }
 
 // countLostFiles counts the files of the last call, unless the task keeps them. It ends the watch

@@ -28,7 +28,7 @@ type stageCalls struct {
 // commonJobs identifies the earlier jobs whose files a process keeps in its folder for all inputs.
 func commonJobs(assign *api.Assign) (key string) {
 	for _, feed := range assign.Feeds {
-		if feed.All {
+		if feed.All && !feed.Grouped {
 			key += fmt.Sprintln(feed.Job, feed.Created)
 		}
 	}

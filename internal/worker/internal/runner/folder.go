@@ -121,6 +121,13 @@ func (a *Attempt) collectOptions() workdir.CollectOptions {
 		Ended:        a.Assign.Kind == string(kinds.Command), // the process of a program outlasts its call
 		Named:        a.Assign.Step != nil,
 		SkipsSpecial: true,
+		WithHome:     true,
+	}
+	switch {
+	case a.JobSpec.GetPassFiles():
+		options.Passing = workdir.PassAll
+	case len(a.Assign.Feeds) > 0 && a.Assign.Feeds[0].Passable:
+		options.Passing = workdir.PassFolders
 	}
 	if a.keepsByDefault() {
 		options.Room = a.Assign.DefaultFileRoom

@@ -9,11 +9,14 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
 	"farm/internal/agent/attempts"
+	"farm/internal/base/text"
 	"farm/internal/chunk/bundle"
 	"farm/internal/work/kinds"
 )
@@ -28,7 +31,9 @@ const maxInMemoryBytes = 32 << 10
 // output is a file or an empty folder that a call has created.
 type output struct {
 	bundle.Entry
-	stamp stamp
+	stamp  stamp
+	path   string // of its content, below the working directory
+	inHome bool   // the path is below the temporary folder instead, which contains HOME
 }
 
 // CollectOptions has the options of Collect.
@@ -40,21 +45,33 @@ type CollectOptions struct {
 	// own, outside the limited space for bundles that wait for uploads (see spool). Otherwise those
 	// calls could wait for that space.
 	Parked bool
-	// SkipsSpecial leaves out links, sockets and pipes, instead of refusing them. The report gets a
-	// notice about a link.
+	// SkipsSpecial leaves out sockets, pipes and the links that lead to no file in the folder, instead
+	// of refusing them. The report names such a link.
 	SkipsSpecial bool
+	WithHome     bool // the new files below HOME count too
+	Passing      Passing
 	Room         uint64 // greatest size of the bundle; 0: the usual limits
 }
 
 // Collect adds the files that the call has created or changed to its report. The folder is free
 // afterwards. The report must then reach agent.Agent.Finish, or the caller must call its Release.
-func (f *Folder) Collect(ctx context.Context, report *attempts.Report, options CollectOptions) error {
-	c := collector{Folder: f, ctx: ctx, callEnded: options.Ended, skipsSpecial: options.SkipsSpecial, index: bundle.Index{Small: !options.Large}}
+func (f *Folder) Collect(ctx context.Context, report *attempts.Report, options CollectOptions) (err error) {
+	c := collector{Folder: f, ctx: ctx, callEnded: options.Ended, skipsSpecial: options.SkipsSpecial, withHome: options.WithHome, index: bundle.Index{Small: !options.Large}}
+	defer func() {
+		if err == nil && options.WithHome { // after an error, the caller can try again
+			f.home.counted = c.inHome
+		}
+	}()
 	if err := c.list(); err != nil {
 		return err
 	}
-	if c.skippedLink != "" && report.Outcome.Notice == "" {
-		report.Outcome.Notice = fmt.Sprintf("the created files lack %.200q, because farm keeps no symbolic links", c.skippedLink)
+	if c.skippedLink != "" {
+		report.Outcome.LostLink = text.Clip(text.Valid(c.skippedLink), maxExample)
+		notice := fmt.Sprintf("the created files lack the link %.200q, because it leads to no file in the folder of the run", c.skippedLink)
+		report.Outcome.Notice = cmp.Or(report.Outcome.Notice, notice)
+	}
+	if err := c.reportInherited(report.Complete, options.Passing); err != nil {
+		return err
 	}
 	if len(c.outputs) == 0 {
 		return nil
@@ -85,17 +102,18 @@ type Created struct {
 	Example string // the name of one of them
 }
 
-// Count adds the files of the call to those of earlier ones.
+// Count adds the files of the call to those of earlier ones. They include the new files below HOME.
 func (f *Folder) Count(ctx context.Context, files *Created) {
-	c := collector{Folder: f, ctx: ctx, counted: files}
+	c := collector{Folder: f, ctx: ctx, counted: files, withHome: true}
 	_ = c.list() // it fails only if the attempt ends or its folder vanishes, and then the report does not count
+	f.home.counted = c.inHome
 }
 
 // HasCreated reports whether the call has created or changed a regular file.
 func (f *Folder) HasCreated(ctx context.Context) bool {
-	var files Created
-	f.Count(ctx, &files)
-	return files.Count > 0
+	c := collector{Folder: f, ctx: ctx, counted: &Created{}}
+	_ = c.list() // as in Count
+	return c.counted.Count > 0
 }
 
 // collector finds the outputs in a folder, and writes their bundle.
@@ -106,6 +124,9 @@ type collector struct {
 	callEnded bool     // CollectOptions.Ended
 	outputs   []output
 	index     bundle.Index
+	withHome  bool            // CollectOptions.WithHome
+	inHome    map[stamp]bool  // all files that listHome has found
+	untouched map[string]bool // the placed entries that the call has left alone; nil without inherited files
 
 	skipsSpecial bool   // CollectOptions.SkipsSpecial
 	skippedLink  string // the name of one link
@@ -118,8 +139,14 @@ func (c *collector) list() error {
 		return err
 	}
 	defer top.close()
+	if len(c.common)+len(c.inherited) > 0 {
+		c.untouched = map[string]bool{}
+	}
 	if _, err := c.walk(top, ""); err != nil {
 		return err
+	}
+	if c.withHome {
+		c.listHome()
 	}
 	slices.SortFunc(c.outputs, func(a, b output) int { return bundle.Compare(a.Name, b.Name) })
 	if c.keepsAttributes {
@@ -177,27 +204,52 @@ func (c *collector) examine(folder openFolder, base, name string) error {
 		}
 		defer child.close()
 		empty, err := c.walk(child, name+"/")
+		isPlaced := placed != nil && placed.Kind == bundle.Folder
+		if empty && isPlaced && c.untouched != nil {
+			c.untouched[name] = true
+		}
 		// An empty folder is an output if the call has created it.
-		if err == nil && empty && c.counted == nil && (placed == nil || placed.Kind != bundle.Folder) {
+		if err == nil && empty && c.counted == nil && !isPlaced {
 			c.outputs = append(c.outputs, output{Entry: bundle.Entry{Name: name, Kind: bundle.Folder}})
 		}
 		return err
 	case current.isFile():
 		if !c.isAsPlaced(folder.fd, base, current, placed) {
-			entry := bundle.Entry{Name: name, Kind: bundle.KindOf(fs.FileMode(current.mode)), Size: current.size}
-			c.add(output{Entry: entry, stamp: current})
+			c.add(newOutput(name, name, current))
+		} else if c.untouched != nil {
+			c.untouched[name] = true
 		}
 		return nil
 	case c.links[name] != "": // the link to a granted folder
 		return nil
-	case c.skipsSpecial:
+	case c.skipsSpecial || c.counted != nil:
 		if current.fileType()&fs.ModeSymlink != 0 {
-			c.skippedLink = cmp.Or(c.skippedLink, name)
+			c.addLink(name)
 		}
 		return nil
 	}
 	return advisedError(fmt.Errorf("cannot keep %q, because it is %s", name, bundle.Describe(current.fileType())),
 		"create only regular files and folders, and put other things into $TMPDIR")
+}
+
+// newOutput returns the output for a regular file whose content is at a path.
+func newOutput(name, path string, s stamp) output {
+	return output{Entry: bundle.Entry{Name: name, Kind: bundle.KindOf(fs.FileMode(s.mode)), Size: s.size}, stamp: s, path: path}
+}
+
+// addLink records a link as the file to which it leads, if that is in the working directory. copyFile
+// opens the target through a root, so a link that changes meanwhile cannot lead outside.
+func (c *collector) addLink(name string) {
+	folder, folderErr := filepath.EvalSymlinks(c.path)
+	target, targetErr := filepath.EvalSymlinks(c.path + "/" + name)
+	path, isInside := strings.CutPrefix(target, folder+"/")
+	if folderErr == nil && targetErr == nil && isInside {
+		if s, err := stampAt(unix.AT_FDCWD, target); err == nil && s.isFile() {
+			c.add(newOutput(name, path, s))
+			return
+		}
+	}
+	c.skippedLink = cmp.Or(c.skippedLink, name)
 }
 
 // isAsPlaced reports whether a regular file is still the one that the worker has placed under its
@@ -243,8 +295,19 @@ func (c *collector) write(w io.Writer) error {
 	return err
 }
 
+// open opens the content of an output. root is the working directory.
+func (c *collector) open(root *os.Root, o output) (file *os.File, err error) {
+	if o.inHome {
+		if root, err = os.OpenRoot(c.Temp()); err != nil {
+			return nil, err
+		}
+		defer root.Close()
+	}
+	return root.OpenFile(o.path, os.O_RDONLY|unix.O_NONBLOCK|unix.O_NOCTTY, 0)
+}
+
 func (c *collector) copyFile(root *os.Root, o output, w io.Writer) error {
-	file, err := root.OpenFile(o.Name, os.O_RDONLY|unix.O_NONBLOCK|unix.O_NOCTTY, 0)
+	file, err := c.open(root, o)
 	if err != nil {
 		return changedWhileRead(o.Name, err)
 	}

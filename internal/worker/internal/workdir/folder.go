@@ -49,6 +49,9 @@ type Folder struct {
 	keepsAttributes bool                   // as in Contents
 	lastSweep       int                    // counts the sweeps
 
+	common, inherited []inheritedBundle // the bundles of earlier jobs in shared, and in input
+	productsAt        time.Time         // modification time of their newest files
+
 	// These times tell hasContent whether a stamp proves that a file is unchanged.
 	newestChange      int64 // the greatest change time of the placed files
 	newestLargeChange int64 // the same for files of at least largeFileBytes
@@ -175,7 +178,7 @@ func (f *Folder) openRoot() (*os.Root, error) {
 // only frees the disk earlier. After an error the caller must call Remove.
 func (f *Folder) Clean() error {
 	defer f.dir.forgetUse(f)
-	f.input, f.links = nil, nil
+	f.input, f.links, f.inherited = nil, nil, nil
 	f.lastSweep++
 	if f.keptTemp != nil && !f.emptiesTemp {
 		return f.sweepTop(f.Path(), f.work, f.shared)

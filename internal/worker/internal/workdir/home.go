@@ -8,12 +8,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"farm/internal/base/text"
 	"farm/internal/chunk/bundle"
 	"farm/internal/program/protocol"
 )
 
-// maxExample is the length in bytes to which CountHome clips the name in Created.Example.
+// maxExample is the length in bytes to which a report clips the name of a file.
 const maxExample = 512
 
 // Names of the folders for HOME and TMPDIR.
@@ -26,7 +25,7 @@ const (
 type home struct {
 	path       string
 	emptyStamp stamp          // as it was created
-	counted    map[stamp]bool // its files at the last count
+	counted    map[stamp]bool // its files after the last Count or Collect
 }
 
 // Scratch returns the path for TMPDIR, which never contains HOME.
@@ -66,27 +65,30 @@ func (f *Folder) reusableInTemp() map[string]*placedFile {
 	return keep
 }
 
-// CountHome adds to files.Count the files below the folder of MakeHome that are new or have changed
-// since its last call, except for caches and settings.
-//
-// The warning about discarded files names one file, files.Example, and chooses its advice by that
-// name. A file in HOME replaces any earlier example, because the usual advice, --out-dir or
-// --keep-files, would not keep that file.
-func (f *Folder) CountHome(ctx context.Context, files *Created) {
-	h := &f.home
+// listHome records the files below the folder of MakeHome that earlier calls have not left as they
+// are, except for caches and settings. Their names begin with "home/".
+func (c *collector) listHome() {
+	h := &c.home
 	if now, err := stampAt(unix.AT_FDCWD, h.path); err != nil || now == h.emptyStamp {
 		return
 	}
-	before := h.counted
-	h.counted = map[stamp]bool{}
+	c.inHome = map[stamp]bool{}
 	// A folder that cannot be read has no known files.
-	_ = walkHome(ctx, unix.AT_FDCWD, h.path, bundle.InHome, 0, func(name string, s stamp) {
-		h.counted[s] = true
-		if !before[s] {
-			files.Count++
-			files.Example = text.Clip(name, maxExample)
+	_ = walkHome(c.ctx, unix.AT_FDCWD, h.path, homeName+"/", 0, func(name string, s stamp) {
+		c.inHome[s] = true
+		if !h.counted[s] && len(c.outputs) <= bundle.MaxFiles {
+			o := newOutput(name, name, s)
+			o.inHome = true
+			c.add(o)
 		}
 	})
+}
+
+// HasFilesInHome reports whether the call has created or changed a file below HOME that counts.
+func (f *Folder) HasFilesInHome(ctx context.Context) bool {
+	c := collector{Folder: f, ctx: ctx, counted: &Created{}}
+	c.listHome()
+	return c.counted.Count > 0
 }
 
 // walkHome visits the regular files below the folder base in dir. The name that visit gets is

@@ -1,12 +1,14 @@
 package workdir
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
 	"io"
 	"os"
+	"time"
 
 	"farm/internal/api"
 	"farm/internal/chunk/bundle"
@@ -16,7 +18,7 @@ import (
 
 // In a pipeline, each run of a later job (a stage) inherits the files that earlier jobs have
 // created. It gets its own copies, as it does of attached files. So it can change them in place,
-// and only those that it changes or renames are its own product.
+// and only those that it changes or renames are its own product. pass.go handles the others.
 
 // maxCachedBundles is the number of common bundles up to which the worker downloads them only once
 // for all its slots. A download for each of many small bundles would take longer than one download
@@ -32,30 +34,65 @@ func sharedKeyOf(shared *api.Manifest, common []mapjob.Files) string {
 	}
 	sum := sha256.New()
 	for _, files := range common {
-		sum.Write(files.Bundle.Hashes)
+		fmt.Fprintln(sum, files.Feed, files.Age, files.Position, identify(&files))
 	}
 	return keyOf(shared) + "+" + hex.EncodeToString(sum.Sum(nil))
 }
 
+// identify returns a text that is equal for the same files from the same bundle.
+func identify(files *mapjob.Files) string {
+	return fmt.Sprintf("%x %q", sha256.Sum256(files.Bundle.Hashes), files.Without)
+}
+
+// inheritedBundle is a bundle from an earlier job that the worker has placed.
+type inheritedBundle struct {
+	*mapjob.Files
+	names []string // of its placed entries
+}
+
 // placeInherited places the files that only this call gets.
-func (f *Folder) placeInherited(ctx context.Context, root *os.Root, list []mapjob.Files) error {
+func (f *Folder) placeInherited(ctx context.Context, root *os.Root, list []mapjob.Files) (err error) {
 	const throughCache = false // no other call needs these bundles
-	return f.dir.eachBundle(ctx, list, throughCache, func(origin *mapjob.Files, r *bundle.Reader) error {
-		return f.unpack(root, r, f.input, backdatedNow(), origin)
+	f.inherited, err = f.unpackInherited(ctx, root, list, throughCache, f.input)
+	return err
+}
+
+// unpackInherited places some bundles, and records their files in the given map. It downloads equal
+// bundles only once, such as those that all members of a group have passed on.
+func (f *Folder) unpackInherited(ctx context.Context, root *os.Root, list []mapjob.Files, throughCache bool, files map[string]*placedFile) ([]inheritedBundle, error) {
+	names := map[string][]string{} // of the entries of each distinct bundle
+	var distinct []mapjob.Files
+	for i := range list {
+		if _, isKnown := names[identify(&list[i])]; !isKnown {
+			names[identify(&list[i])] = nil
+			distinct = append(distinct, list[i])
+		}
+	}
+	err := f.dir.eachBundle(ctx, distinct, throughCache, func(origin *mapjob.Files, r *bundle.Reader) error {
+		var placed []string
+		for _, e := range r.Entries {
+			placed = append(placed, e.Name)
+		}
+		names[identify(origin)] = placed
+		return f.unpack(root, r, files, f.productsAt.Add(-time.Duration(origin.Age)*datedSpan), origin)
 	})
+	bundles := make([]inheritedBundle, len(list))
+	for i := range list {
+		bundles[i] = inheritedBundle{Files: &list[i], names: names[identify(&list[i])]}
+	}
+	return bundles, err
 }
 
 // placeCommon places the files that all inputs of a stage get. In a used folder it places only the
 // missing ones. An empty list of missing files means that the folder is new, and gets all.
-func (f *Folder) placeCommon(ctx context.Context, root *os.Root, list []mapjob.Files, missing []*placedFile) error {
+func (f *Folder) placeCommon(ctx context.Context, root *os.Root, list []mapjob.Files, missing []*placedFile) (err error) {
 	throughCache := len(list) <= maxCachedBundles
 	if len(missing) == 0 {
 		if f.shared == nil {
 			f.shared = map[string]*placedFile{}
 		}
-		return f.dir.eachBundle(ctx, list, throughCache, func(origin *mapjob.Files, r *bundle.Reader) error {
-			return f.unpack(root, r, f.shared, backdatedNow(), origin)
-		})
+		f.common, err = f.unpackInherited(ctx, root, list, throughCache, f.shared)
+		return err
 	}
 	var damaged []mapjob.Files // the bundles that have a missing file
 	isDamaged := map[*mapjob.Files]bool{}
@@ -90,6 +127,7 @@ func (d *Dir) eachBundle(ctx context.Context, list []mapjob.Files, throughCache 
 		if err != nil {
 			return fmt.Errorf("the files of %s: %w", describeOrigin(files), err)
 		}
+		r.Omit(files.Without)
 		return visit(files, r)
 	}
 	if throughCache {
@@ -130,14 +168,9 @@ func (f *Folder) clashingEntry(e bundle.Entry) *placedFile {
 	return nil
 }
 
-// clashError returns the error for an entry whose place is already taken. It returns nil if the
-// stage has attached a file that an earlier job has produced with the same content, such as a
-// script whose mode that job has set.
+// clashError returns the error for an entry whose place is already taken. It returns nil for a file
+// with the same name and content, such as the index that a tool has written in each run.
 func clashError(existing *placedFile, e bundle.Entry, origin *mapjob.Files, content io.Reader) error {
-	if origin != nil && existing.origin != nil {
-		err := fmt.Errorf("both %s and %s have created %.200q", describeOrigin(existing.origin), describeOrigin(origin), existing.Name)
-		return permanentError(advice.Add(err, "let each run choose its own name, for example with {/.}, or write the file into $TMPDIR if no later stage needs it"))
-	}
 	areFiles := existing.Kind != bundle.Folder && e.Kind != bundle.Folder
 	if areFiles && existing.Name == e.Name && existing.Size == e.Size {
 		sum := newSum()
@@ -145,10 +178,12 @@ func clashError(existing *placedFile, e bundle.Entry, origin *mapjob.Files, cont
 			return err
 		}
 	}
-	if origin == nil {
-		origin = existing.origin
+	if origin != nil && existing.origin != nil {
+		err := fmt.Errorf("both %s and %s have created %.200q, with different contents", describeOrigin(existing.origin), describeOrigin(origin), existing.Name)
+		return permanentError(advice.Add(err, "let each run choose its own name, for example with {/.}. If no stage needs the file, "+
+			"remove it at the end of the earlier command, or give that stage --keep-files=false"))
 	}
-	err := fmt.Errorf("%s has created %.200q, and this stage has sent another file of that name", describeOrigin(origin), existing.Name)
+	err := fmt.Errorf("%s has created %.200q, and this stage has sent another file of that name", describeOrigin(cmp.Or(origin, existing.origin)), existing.Name)
 	return permanentError(advice.Add(err, "rename one, or move your own copy away if the stage should get the created one"))
 }
 

@@ -93,7 +93,7 @@ func (f *Folder) Prepare(ctx context.Context, contents Contents) error {
 
 func (f *Folder) forgetShared() {
 	f.sharedKey = ""
-	f.sharedEntries, f.shared = nil, nil
+	f.sharedEntries, f.shared, f.common = nil, nil, nil
 }
 
 // placeFolders creates folders as if they belonged to the input.
@@ -147,8 +147,17 @@ func (f *Folder) placeBundles(ctx context.Context, contents Contents) error {
 		return err
 	}
 	defer root.Close()
+	// Tools take a file for out of date if it is older than its source. So the attached files are the
+	// oldest, and those of earlier jobs follow in the order of these jobs.
+	if len(f.common) == 0 { // the common files keep their times
+		f.productsAt = backdatedNow()
+	}
+	inputAt := f.productsAt
+	if len(contents.Common)+len(contents.Inherited) > 0 {
+		inputAt = inputAt.Add(-mapjob.MaxAge * datedSpan)
+	}
 	if needsShared {
-		if err := f.placeShared(ctx, root, contents.Shared, missing); err != nil {
+		if err := f.placeShared(ctx, root, contents.Shared, missing, inputAt.Add(-datedSpan)); err != nil {
 			return fmt.Errorf("shared files: %w", err)
 		}
 	}
@@ -159,14 +168,14 @@ func (f *Folder) placeBundles(ctx context.Context, contents Contents) error {
 	}
 	f.input = map[string]*placedFile{}
 	if contents.Input != nil {
-		if err := f.placeInput(ctx, root, contents.Input); err != nil {
+		if err := f.placeInput(ctx, root, contents.Input, inputAt); err != nil {
 			return err
 		}
 	}
 	return f.placeInherited(ctx, root, contents.Inherited)
 }
 
-func (f *Folder) placeInput(ctx context.Context, root *os.Root, m *api.Manifest) error {
+func (f *Folder) placeInput(ctx context.Context, root *os.Root, m *api.Manifest, newest time.Time) error {
 	value := f.dir.cfg.Download(ctx, m)
 	defer value.Close()
 	r, err := bundle.NewReader(value)
@@ -174,7 +183,7 @@ func (f *Folder) placeInput(ctx context.Context, root *os.Root, m *api.Manifest)
 		if err := bundle.CheckApart(r.Entries, f.sharedEntries); err != nil {
 			return permanentError(err)
 		}
-		err = f.unpack(root, r, f.input, backdatedNow(), nil)
+		err = f.unpack(root, r, f.input, newest, nil)
 	}
 	if err != nil {
 		return fmt.Errorf("input files: %w", err)
@@ -183,7 +192,7 @@ func (f *Folder) placeInput(ctx context.Context, root *os.Root, m *api.Manifest)
 }
 
 // placeShared copies the missing shared files from the cache, or all if the folder has none.
-func (f *Folder) placeShared(ctx context.Context, root *os.Root, m *api.Manifest, missing []*placedFile) error {
+func (f *Folder) placeShared(ctx context.Context, root *os.Root, m *api.Manifest, missing []*placedFile, newest time.Time) error {
 	return f.dir.readCached(ctx, m, func(file *os.File) error {
 		if f.shared == nil {
 			r, err := bundle.NewReader(contextReader{ctx, file})
@@ -191,7 +200,7 @@ func (f *Folder) placeShared(ctx context.Context, root *os.Root, m *api.Manifest
 				return err
 			}
 			f.sharedEntries, f.shared = r.Entries, make(map[string]*placedFile, len(r.Entries))
-			return f.unpack(root, r, f.shared, backdatedNow().Add(-datedSpan), nil)
+			return f.unpack(root, r, f.shared, newest, nil)
 		}
 		for _, p := range missing {
 			if err := f.place(root, p, contextReader{ctx, io.NewSectionReader(file, p.offset, p.Size)}); err != nil {

@@ -45,7 +45,8 @@ type Plan struct {
 
 	commandLine lineMaker // nil without Template
 
-	earlier earlierJobs // the jobs that a stage of a pipeline follows
+	earlier  earlierJobs // the jobs that a stage of a pipeline follows
+	compared []string    // see ComparedColumns
 
 	Source      string              // cell of the job, or of its fold
 	Template    *argv.Template      // the command line with its placeholders; nil without a command
@@ -69,6 +70,7 @@ func Map(ctx context.Context, farm record.Farm, described *describe.Map) (*Plan,
 	if err := plan.checkStage(ctx); err != nil {
 		return nil, err
 	}
+	plan.findComparedColumns()
 	if err := plan.checkSpace(ctx); err != nil {
 		return nil, err
 	}
@@ -87,6 +89,11 @@ func Description(ctx context.Context, farm record.Farm, described *describe.Map)
 	}
 	if err := plan.findSignature(ctx); err != nil {
 		return nil, err
+	}
+	if plan.Spec.Spreads { // its tasks need the converted arguments
+		if err := plan.checkTypes(); err != nil {
+			return nil, conn.Invalid(err)
+		}
 	}
 	if !plan.Kind.Has(kinds.Bundles) { // a cell or handler: no bundles of files travel
 		return plan, CellFiles(plan.Spec.Files)
@@ -185,7 +192,7 @@ func (p *Plan) parseTemplate(content *payload.Content) (*argv.Template, error) {
 func (p *Plan) JobSpec(attached payload.Attachments) *api.JobSpec {
 	spec := proto.CloneOf(p.Spec)
 	spec.Source, spec.Attached, spec.FileAttributes = p.Source, attached.Message, p.Attributes
-	spec.Signature = p.storedSignature()
+	spec.Signature, spec.ComparedColumns = p.storedSignature(), p.compared
 	// The function gets the results of earlier jobs, and workers cannot ask the executable for its
 	// types.
 	if p.Program != nil && spec.GetsProducts() && p.signature.Inputs != nil {
@@ -229,5 +236,6 @@ func (p *Plan) Submission(first uint64, inputs []json.RawMessage, wait bool) (ms
 	// The client has chosen the size of the batch, not the user.
 	msg.Work.Automatic = p.Chunk == 0 && len(inputs) > 1
 	msg.Reuse = p.Reuse
+	p.addToStageTask(msg, first)
 	return msg, nil
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"farm/internal/api"
+	"farm/internal/command/groups"
 	"farm/internal/tables/records"
 	"farm/internal/work/kinds"
 	"farm/tasks/internal/conn"
@@ -16,7 +17,7 @@ import (
 )
 
 // A stage of a pipeline names earlier jobs in three ways. With From, it takes their results item by
-// item. With FromAll, it takes all their results together. With After, it only waits for them.
+// item, or group by group. With FromAll, it takes all their results together. With After, it only waits for them.
 
 // MaxEarlierJobs is the greatest number of earlier jobs of a stage. It repeats the limit of the
 // scheduler.
@@ -25,6 +26,8 @@ const MaxEarlierJobs = 16
 // earlierJobs has the jobs that a stage of a pipeline names, as they were at its check.
 type earlierJobs struct {
 	from, fromAll, after []record.Job
+	groups               *groups.Stage   // nil unless the stage groups or spreads
+	ownArguments         [][][]byte      // for a function: the arguments from each element of groups.Own
 	taskBounds           map[uint64]bool // positions at which an unfinished task of an earlier job begins or ends
 }
 
@@ -33,15 +36,18 @@ type earlierJobs struct {
 func (p *Plan) loadEarlierJobs(ctx context.Context) (err error) {
 	spec := p.Spec
 	switch n := len(spec.From) + len(spec.FromAll) + len(spec.After); {
+	case len(spec.GroupBy) > 0 && len(spec.From) == 0:
+		return fmt.Errorf("%w: --group-by (GroupBy) groups the inputs of an earlier job, so it needs --from (From)", conn.ErrInvalid)
+	case spec.PassFiles && (!spec.GetsProducts() || !spec.KeepsFiles()):
+		return fmt.Errorf("%w: --pass-files (PassFiles) is for a command or program that gets the files of an earlier job, and keeps files in the farm",
+			conn.ErrInvalid)
 	case n == 0 && p.Inputs == nil:
 		return fmt.Errorf("%w: the map has neither inputs nor earlier jobs", conn.ErrInvalid)
 	case n == 0:
 		return nil
 	case n > MaxEarlierJobs:
 		return fmt.Errorf("%w: it names %d earlier jobs, the limit is %d; let a further stage wait for some of them", conn.ErrLimit, n, MaxEarlierJobs)
-	case len(spec.From) > 0 && p.Inputs != nil:
-		return fmt.Errorf("%w: a map with From has the inputs of job %s, so pass nil as its inputs", conn.ErrInvalid, spec.From[0])
-	case len(spec.FromAll) > 0 && p.Inputs != nil && len(p.Command) == 0:
+	case len(spec.From) == 0 && len(spec.FromAll) > 0 && p.Inputs != nil && len(p.Command) == 0:
 		return fmt.Errorf("%w: a function or handler gets the results of job %s in place of an input, so it can have no inputs of its own; "+
 			"take them from an earlier job too", conn.ErrInvalid, spec.FromAll[0])
 	}
@@ -60,6 +66,8 @@ func (p *Plan) loadEarlierJobs(ctx context.Context) (err error) {
 	p.Map = &copied
 	p.GetsFiles = p.Kind.Has(kinds.Bundles) && slices.ContainsFunc(earlier.from, mayCreateFiles)
 	switch {
+	case spec.HasMembers():
+		return p.makeGroups(ctx)
 	case len(earlier.from) > 0:
 		p.Inputs = p.inputsOf(ctx, earlier.from[0], nil)
 	case p.Inputs == nil:
@@ -169,7 +177,7 @@ func (p *Plan) checkFilesOf(job record.Job) error {
 	case isHere:
 		return fmt.Errorf("job %s runs with --here, so its files stay in %s, where a stage in private folders does not find them; "+
 			"give --here to both jobs or to neither", job.Id, spec.Here.GetFolder().GetPath())
-	case !spec.KeepsFiles() && mayDiscard:
+	case !spec.KeepsFiles() && !spec.DiscardsFiles() && mayDiscard: // the job is older than the default of keeping files
 		return fmt.Errorf("job %s discards the files that it creates, so the stage would lack them; run that job again with --keep-files", job.Id)
 	}
 	return nil
@@ -194,17 +202,30 @@ func (p *Plan) checkTypes() error {
 	// Encode returns nil for a type that is too large.
 	case p.Program != nil && (inputs == nil || inputs.Encode() == nil):
 		return fmt.Errorf("farm does not know the parameters of %s, which it needs for a stage: get the Program from Client.Build", p.Spec.Call)
+	case inputs == nil && len(p.Command) == 0: // a handler, which gets the values in their order
+		return p.setOwnArguments(nil)
 	case inputs == nil || inputs.TakesNothing():
 		return nil
 	}
-	parameters, err := inputs.Arguments(len(jobs))
+	singles := len(p.earlier.from) // the number of parameters that get one result, and no slice
+	if len(p.Spec.GroupBy) > 0 {
+		singles = 0
+	}
+	ownCount := p.countOwnArguments()
+	parameters, err := inputs.Arguments(len(jobs) + ownCount)
 	if err != nil {
-		return fmt.Errorf("%s cannot be this stage: %w. Give it a parameter for each job that it follows item by item, and then a slice for each "+
-			"job whose results it takes together", p.Spec.Call, err)
+		return fmt.Errorf("%s cannot be this stage: %w. Give it a parameter for each job that it follows item by item, then one for each name "+
+			"of --grid, and then a slice for each job whose results it takes together", p.Spec.Call, err)
+	}
+	if ownCount > 0 {
+		if err := p.setOwnArguments(inputs.Fields[singles : singles+ownCount]); err != nil {
+			return err
+		}
+		parameters = slices.Concat(parameters[:singles], parameters[singles+ownCount:])
 	}
 	for i, job := range jobs {
 		switch results, exact := resultsOf(job); {
-		case i >= len(p.earlier.from): // a job of FromAll: the parameter gets all its results
+		case i >= singles:
 			err = records.CheckAllFit(results, parameters[i], exact)
 		case results != nil:
 			err = records.CheckFit(results, parameters[i], exact)

@@ -55,37 +55,21 @@ func (p *Plan) inputsOf(ctx context.Context, job record.Job, taskBounds map[uint
 // memory if they are few enough.
 func (p *Plan) checkEarlierInputs(ctx context.Context) error {
 	jobs := p.earlier.from
-	if len(jobs) == 0 {
+	switch {
+	case len(jobs) == 0:
 		return nil
+	case p.earlier.groups != nil:
+		return p.checkLines()
 	}
 	if p.Kind.Has(kinds.Batch) && !p.SingleInputs() {
 		p.earlier.taskBounds = map[uint64]bool{}
 	}
-	// Read the inputs of all jobs side by side, and compare them with those of the first job.
-	nextOfOthers := make([]func() (json.RawMessage, error, bool), len(jobs)-1)
-	for i, job := range jobs[1:] {
-		if job.Inputs != jobs[0].Inputs {
-			return fmt.Errorf("%w: job %s has %d inputs and job %s has %d; %s", conn.ErrInvalid, jobs[0].Id, jobs[0].Inputs, job.Id, job.Inputs, joinAdvice)
-		}
-		next, stop := iter.Pull2(p.inputsOf(ctx, job, p.earlier.taskBounds))
-		defer stop()
-		nextOfOthers[i] = next
-	}
 	kept := make([]json.RawMessage, 0, min(jobs[0].Inputs, maxKeptInputs/bytesPerInput))
 	var position uint64
 	var size int // memory that the inputs so far would take
-	for input, err := range p.inputsOf(ctx, jobs[0], p.earlier.taskBounds) {
+	for input, err := range p.joinedInputs(ctx) {
 		if err != nil {
 			return err
-		}
-		for i, next := range nextOfOthers {
-			other, err, _ := next() // the jobs have the same number of inputs
-			if err != nil {
-				return err
-			}
-			if !record.SameInput(input, other) {
-				return fmt.Errorf("%w: input %d is %.100s in job %s, but %.100s in job %s; %s", conn.ErrInvalid, position, input, jobs[0].Id, other, jobs[i+1].Id, joinAdvice)
-			}
 		}
 		if p.Template != nil {
 			if _, err := p.commandLine(input, position); err != nil {
@@ -104,7 +88,40 @@ func (p *Plan) checkEarlierInputs(ctx context.Context) error {
 	return nil
 }
 
-const joinAdvice = "a join needs the same inputs in the same order, so start both jobs from one list, or from one earlier job"
+// joinedInputs yields the inputs of the first job in From. It reads those of the other jobs side by
+// side, and ends with an error if they differ.
+func (p *Plan) joinedInputs(ctx context.Context) iter.Seq2[json.RawMessage, error] {
+	first, others := p.earlier.from[0], p.earlier.from[1:]
+	return func(yield func(json.RawMessage, error) bool) {
+		nextOfOthers := make([]func() (json.RawMessage, error, bool), len(others))
+		for i, job := range others {
+			if job.Inputs != first.Inputs {
+				yield(nil, fmt.Errorf("%w: job %s has %d inputs and job %s has %d; %s", conn.ErrInvalid, first.Id, first.Inputs, job.Id, job.Inputs, joinAdvice))
+				return
+			}
+			next, stop := iter.Pull2(p.inputsOf(ctx, job, p.earlier.taskBounds))
+			defer stop()
+			nextOfOthers[i] = next
+		}
+		position := 0
+		for input, err := range p.inputsOf(ctx, first, p.earlier.taskBounds) {
+			for i := 0; i < len(others) && err == nil; i++ {
+				var other json.RawMessage
+				other, err, _ = nextOfOthers[i]() // the jobs have the same number of inputs
+				if err == nil && !record.SameInput(input, other) {
+					err = fmt.Errorf("%w: input %d is %.100s in job %s, but %.100s in job %s; %s",
+						conn.ErrInvalid, position, input, first.Id, other, others[i].Id, joinAdvice)
+				}
+			}
+			if !yield(input, err) || err != nil {
+				return
+			}
+			position++
+		}
+	}
+}
+
+const joinAdvice = "a join needs the same inputs in the same order, so start both jobs from one list or one earlier job, or join them with --group-by"
 
 // WaitsApart reports whether the input at a position waits for another earlier task than the input
 // before it. In one batch, the quicker input would wait for the slower one.
@@ -112,8 +129,11 @@ func (p *Plan) WaitsApart(position uint64) bool { return p.earlier.taskBounds[po
 
 // InputCount returns the number of a stage's inputs if they come from an earlier job, and otherwise 0.
 func (p *Plan) InputCount() uint64 {
-	if len(p.earlier.from) == 0 {
+	switch {
+	case len(p.earlier.from) == 0:
 		return 0
+	case p.earlier.groups != nil:
+		return p.earlier.groups.Len()
 	}
 	return p.earlier.from[0].Inputs
 }

@@ -164,34 +164,34 @@ func (s *saver) nextBatch(first read.Result) []read.Result {
 func (s *saver) save(ctx context.Context, batch []read.Result) (int, error) {
 	var manifests []*api.Manifest
 	for _, result := range batch {
-		if result.Created != nil {
-			manifests = append(manifests, result.Created)
+		for _, files := range result.Bundles() {
+			manifests = append(manifests, files.Bundle)
 		}
 	}
 	r := transfer.NewReader(ctx, s.farm.Conn.GetChunks, manifests...)
 	defer r.Close()
 	for i, result := range batch {
-		if result.Created == nil {
-			continue
-		}
-		origin := originOf(&result)
-		switch err := s.saveNext(r, origin); {
-		case errors.Is(err, chunk.ErrMismatch):
-			return i, fmt.Errorf("%w: farm no longer keeps the files of %s", conn.ErrNotFound, origin.Text)
-		case err != nil:
-			return i, fmt.Errorf("files of %s: %w", origin.Text, err)
+		for _, files := range result.Bundles() {
+			origin := originOf(&result)
+			switch err := s.saveNext(r, origin, files.Without); {
+			case errors.Is(err, chunk.ErrMismatch):
+				return i, fmt.Errorf("%w: farm no longer keeps the files of %s", conn.ErrNotFound, origin.Text)
+			case err != nil:
+				return i, fmt.Errorf("files of %s: %w", origin.Text, err)
+			}
 		}
 	}
 	return len(batch), nil
 }
 
-// saveNext writes the present bundle of r, and moves to the next one.
-func (s *saver) saveNext(r *transfer.Reader, origin bundle.Origin) error {
+// saveNext writes the present bundle of r without some entries, and moves to the next one.
+func (s *saver) saveNext(r *transfer.Reader, origin bundle.Origin, without [][]byte) error {
 	defer r.Next()
 	files, err := bundle.NewReader(r)
 	if err != nil {
 		return err
 	}
+	files.Omit(without)
 	return s.dest.Write(origin, files)
 }
 

@@ -103,3 +103,19 @@ func (s productSearch) searchWhole(ctx context.Context, m *api.Manifest) bool {
 	}
 	return s.yield(files)
 }
+
+// Entries returns the index of a bundle. It tries the first chunk, which usually has all names.
+func Entries(ctx context.Context, farm record.Farm, files *api.PassedFiles) (entries []bundle.Entry, err error) {
+	firstChunk := &api.Manifest{Size: files.Bundle.Size, Hashes: files.Bundle.Hashes[:chunk.HashBytes]}
+	for _, manifest := range []*api.Manifest{firstChunk, files.Bundle} {
+		r := transfer.NewReader(ctx, farm.Conn.GetChunks, manifest)
+		var index *bundle.Reader
+		index, err = bundle.NewReader(r)
+		r.Close()
+		if err == nil {
+			index.Omit(files.Without)
+			return index.Entries, nil
+		}
+	}
+	return nil, err
+}

@@ -54,6 +54,7 @@ type Map struct {
 	Speculate   *bool
 
 	IgnoreChanges []string
+	Compared      []string // the columns of the inputs that Reuse compares; nil: all
 
 	// BeginFold gives the variables of the fold their initial values, unless the job has begun
 	// before. source is the cell of the fold. BeginFold only submits a task for that, and the job
@@ -84,5 +85,5 @@ func (m *Map) HasFold() bool { return m.Spec.FoldCall != "" }
 func (m *Map) SingleInputs() bool {
 	choosesBatchSize := m.Chunk == 0
 	hasFiles := m.Spec.GetKeepFiles() || m.InputFiles != nil || (m.GetsFiles && choosesBatchSize)
-	return !m.Kind.Has(kinds.Batch) || hasFiles || m.Reuse
+	return !m.Kind.Has(kinds.Batch) || hasFiles || m.Reuse || m.Spec.HasMembers() || m.Spec.GetPassFiles()
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 
 	"farm/internal/api"
 	"farm/internal/base/text/plainjson"
@@ -29,10 +30,11 @@ type Result struct {
 	Discarded, Notice string
 	Joined            bool
 
-	Exact     []byte        // the result in farm's own encoding, or nil
-	Created   *api.Manifest // bundle of the files that the task has created, or nil
-	Reused    bool          // the task has the result of an earlier one
-	hasStderr bool          // the task has written to standard error
+	Exact     []byte             // the result in farm's own encoding, or nil
+	Created   *api.Manifest      // bundle of the files that the task has created, or nil
+	Passed    []*api.PassedFiles // the received files that it passes on
+	Reused    bool               // the task has the result of an earlier one
+	hasStderr bool               // the task has written to standard error
 }
 
 // OfTask returns the outcome of a whole task, which has no value.
@@ -83,7 +85,7 @@ func (in Input) retryTaskID(round uint64) string {
 func (r *Result) setTask(t *api.Task) {
 	r.Task, r.State, r.Discarded, r.Notice = t.Id, t.State, t.Discarded, t.Notice
 	r.Job = t.Job
-	r.Created = t.Files
+	r.Created, r.Passed = t.Files, t.Passed
 	r.Reused = t.ReusedFrom != ""
 	r.hasStderr = t.StderrBytes > 0
 }
@@ -116,4 +118,12 @@ func (r *Result) setOutcome(t *api.Task, index int) {
 // has its result in Value, and not in Results.
 func hasOneValue(t *api.Task) bool {
 	return t.State == record.Succeeded && !kinds.Of(t.Kind, kinds.HandlerIn(t.Needs)).Has(kinds.Batch)
+}
+
+// Bundles returns all files of the result: the passed ones, and then the created ones.
+func (r *Result) Bundles() []*api.PassedFiles {
+	if r.Created == nil {
+		return r.Passed
+	}
+	return append(slices.Clip(r.Passed), &api.PassedFiles{Bundle: r.Created})
 }

@@ -38,14 +38,17 @@ func (j *Job) refuseStaleResults(ctx context.Context) error {
 		return err
 	}
 	hasChanges := func(job record.Job) bool { return len(j.visit.Changes(job.Job, job.Id)) > 0 }
-	if !slices.ContainsFunc(j.donors, hasChanges) {
+	if changed := j.limitCache(); len(changed) == 0 && !slices.ContainsFunc(j.donors, hasChanges) {
 		return nil
 	}
 	wanted, err := j.findWantedResults(ctx)
 	if err != nil {
 		return err
 	}
-	var changed []string
+	changed := j.limitCache()        // the visit now knows the named files, whose changes do not count
+	if wanted.onlyJob == j.plan.ID { // all inputs run again anyway
+		changed = nil
+	}
 	for _, job := range j.donors {
 		if job.Id == j.plan.ID { // the map continues this job, and keeps all its results
 			if paths := j.visit.Changes(job.Job, job.Id); len(paths) > 0 {
@@ -65,6 +68,15 @@ func (j *Job) refuseStaleResults(ctx context.Context) error {
 		return cannotReuse(slices.Compact(slices.Sorted(slices.Values(changed))))
 	}
 	return nil
+}
+
+// limitCache sets j.cachedSince. It returns the changed files if the results of the command's last job
+// are in the farm's cache, and can be stale.
+func (j *Job) limitCache() (changed []string) {
+	if j.plan.Reuse && j.plan.Template != nil && named.Watched(j.namedJob()) {
+		j.cachedSince, changed = j.visit.CachedSince()
+	}
+	return changed
 }
 
 // CheckRetry returns ErrConflict if the retry of a job and its pipeline would put new results
@@ -120,24 +132,25 @@ func checkOneRetry(ctx context.Context, farm record.Farm, job record.Job, ignore
 	return nil
 }
 
-// findDonors returns the jobs whose results the map can get, the newest first. With Here, the map's
-// own job comes first if it exists and can have results.
+// findDonors returns the jobs whose results the map can get, the newest first. The map's own job
+// comes first if it exists and can have results.
 func (j *Job) findDonors(ctx context.Context) (donors []record.Job, err error) {
-	if j.plan.Here {
-		ownJob, err := j.farm.Job(ctx, j.plan.ID)
-		switch {
-		case errors.Is(err, conn.ErrNotFound): // the job is new, so only other jobs can be donors
-		case err != nil:
-			return nil, err
-		case !slices.Equal(ownJob.Spec.GetArgv(), j.plan.Spec.Argv) || ownJob.Spec.GetHere() == nil: // open reports the conflict
-			return nil, nil
-		case allSucceeded(ownJob): // no input runs again, so no other job matters
-			return []record.Job{ownJob}, nil
-		case ownJob.Done > 0 || ownJob.Succeeded+ownJob.Failed < ownJob.Total: // it has results, or unfinished tasks
-			donors = append(donors, ownJob)
-		}
+	if j.plan.Template == nil || !named.Watched(j.namedJob()) {
+		return nil, nil
 	}
-	if !j.plan.Reuse || j.plan.Template == nil || !named.Watched(j.namedJob()) {
+	ownJob, err := j.farm.Job(ctx, j.plan.ID)
+	switch {
+	case errors.Is(err, conn.ErrNotFound): // the job is new, so only other jobs can be donors
+	case err != nil:
+		return nil, err
+	case !slices.Equal(ownJob.Spec.GetArgv(), j.plan.Spec.Argv) || (ownJob.Spec.GetHere() != nil) != j.plan.Here: // open reports the conflict
+		return nil, nil
+	case allSucceeded(ownJob): // no input runs again, so no other job matters
+		return []record.Job{ownJob}, nil
+	case ownJob.Done > 0 || ownJob.Succeeded+ownJob.Failed < ownJob.Total: // it has results, or unfinished tasks
+		donors = append(donors, ownJob)
+	}
+	if !j.plan.Reuse {
 		return donors, nil
 	}
 	const anyState = ""
@@ -233,9 +246,8 @@ type wantedResults struct {
 // findWantedResults returns the results for which the map would ask. It builds the submission of
 // each input without sending it, which also tells the visit of the named files.
 func (j *Job) findWantedResults(ctx context.Context) (*wantedResults, error) {
-	dryRun := &Job{farm: j.farm, plan: j.plan, visit: j.visit}
-	dryRun.prepareReuse()
-	if err := dryRun.loadOutputHistory(ctx); err != nil {
+	dryRun, err := j.newDryRun(ctx)
+	if err != nil {
 		return nil, err
 	}
 	b := dryRun.newBatcher(&Progress{})
@@ -254,7 +266,7 @@ func (j *Job) findWantedResults(ctx context.Context) (*wantedResults, error) {
 			break
 		}
 		files := msg.Work.Named
-		wanted.counts[keyOf(input, files, func(i int) uint64 { return files[i].State })]++
+		wanted.counts[keyOf(j.compared(input), files, func(i int) uint64 { return files[i].State })]++
 		wanted.onlyJob = msg.ReuseJob
 		b.nextBatch()
 	}
@@ -284,7 +296,7 @@ func (j *Job) takeResultsOf(ctx context.Context, job record.Job, wanted *wantedR
 		if !isValid || len(left.GetStates()) != len(task.Named) {
 			continue
 		}
-		key := keyOf(task.Inputs[0], task.Named, func(i int) uint64 { return left.States[i] })
+		key := keyOf(j.compared(task.Inputs[0]), task.Named, func(i int) uint64 { return left.States[i] })
 		if wanted.counts[key] == 0 && !wanted.matchesAll {
 			continue
 		}

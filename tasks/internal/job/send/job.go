@@ -73,6 +73,7 @@ type Job struct {
 	knownInputs   atomic.Uint64 // number of this map's inputs whose task in earlier has succeeded
 	noReuseReason string        // why no result of an earlier job can be reused, or empty
 
+	cachedSince  int64                                // see api.Submit.CachedSince
 	donors       []record.Job                         // the jobs whose results the map can get
 	peekedInputs *lookahead.Sequence[json.RawMessage] // has the inputs if refuseStaleResults has read them
 

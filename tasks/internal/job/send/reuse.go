@@ -76,7 +76,7 @@ func (j *Job) namedJob() named.Job {
 	plan := j.plan
 	job := named.Job{
 		ID: plan.ID, Line: cmp.Or(argv.Quote(plan.Command), plan.Spec.Call), Here: plan.Here, Reuse: plan.Reuse, Visit: j.visit,
-		Ignored: plan.IgnoreChanges, Follows: slices.Concat(plan.Spec.From, plan.Spec.FromAll, plan.Spec.After),
+		Compared: plan.ComparedColumns(), Ignored: plan.IgnoreChanges, Follows: slices.Concat(plan.Spec.From, plan.Spec.FromAll, plan.Spec.After),
 	}
 	if plan.Here {
 		job.Env = here.Environment() // a continued job has the same variables
@@ -108,16 +108,22 @@ func (b *batcher) describeForReuse(ctx context.Context, msg *api.Submit) error {
 		msg.Work.Repeat = b.repeats.next(msg.Work)
 	}
 	if len(b.earlier) > 0 { // earlier jobs have written a file that all inputs name
-		earlier := b.earlier.find(b.batch[0], msg.Work.Repeat)
+		earlier := b.earlier.find(b.compared(b.batch[0]), msg.Work.Repeat)
 		b.finder.Restate(msg.Work, earlier) // hides the changes that the command itself has made
 		if earlier.GetState() == record.Succeeded {
 			b.knownInputs.Add(1)
 		}
 	}
+	msg.CachedSince = b.cachedSince
 	if b.noReuseReason != "" { // no result of an earlier job is valid
 		msg.ReuseJob = b.plan.ID // allows only this job's results, and a job never reuses its own
 	}
 	return nil
+}
+
+// compared returns the part of an input on which its result depends.
+func (j *Job) compared(input []byte) []byte {
+	return argv.Select(input, j.plan.ComparedColumns())
 }
 
 // firstNames keeps the first few different names. One goroutine adds them, and any can read them.
@@ -192,8 +198,7 @@ func (b *batcher) addNamedFiles(ctx context.Context, msg *api.Submit) error {
 }
 
 // checkNamedFiles compares the files of the inputs that the job has finished. A change is
-// ErrConflict for a map with Here. In private folders it concerns only programs and absolute paths,
-// and becomes a doubt.
+// ErrConflict. In private folders it concerns only programs and absolute paths.
 func (j *Job) checkNamedFiles(ctx context.Context) error {
 	if j.finder == nil || j.opened.Done == 0 {
 		return nil
@@ -205,14 +210,10 @@ func (j *Job) checkNamedFiles(ctx context.Context) error {
 		}
 		paths, err = j.changedNamedFiles(ctx)
 	}
-	switch {
-	case len(paths) == 0:
+	if len(paths) == 0 {
 		return err
-	case j.plan.Here:
-		return cannotContinue(j.opened, paths)
 	}
-	j.changeDoubt = fmt.Sprintf("%s since job %s began, which keeps its results", whatHasChanged(paths), j.plan.ID)
-	return nil
+	return cannotContinue(j.opened, paths)
 }
 
 // changedNamedFiles returns the sorted paths of the named files that have changed since their

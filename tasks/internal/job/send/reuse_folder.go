@@ -8,10 +8,12 @@ import (
 	"iter"
 	"maps"
 	"slices"
+	"strings"
 
 	"farm/internal/api"
 	"farm/internal/base/lookahead"
 	"farm/internal/command/named"
+	"farm/internal/work/warning"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/record"
 )
@@ -38,7 +40,45 @@ func (j *Job) Arrive(ctx context.Context) (err error) {
 	if ctx.Err() != nil { // the look is incomplete
 		return conn.ContextError(ctx)
 	}
-	return j.refuseStaleResults(ctx)
+	if err := j.refuseStaleResults(ctx); err != nil {
+		return err
+	}
+	return j.refuseSecondAppend(ctx)
+}
+
+// refuseSecondAppend returns ErrConflict if an input of a new job with Reuse would append to a file that
+// has its earlier output. Only the farm can tell which inputs of a stage run, so a stage gets a doubt.
+func (j *Job) refuseSecondAppend(ctx context.Context) error {
+	continues := len(j.donors) > 0 && j.donors[0].Id == j.plan.ID
+	if !j.plan.Reuse || j.plan.Template == nil || j.visit == nil || continues || j.plan.Spec.IsStage() || !strings.Contains(j.namedJob().Line, ">>") {
+		return nil
+	}
+	dryRun, err := j.newDryRun(ctx)
+	if err != nil {
+		return err
+	}
+	table := dryRun.finder.FilledTable()
+	if table == "" {
+		return nil
+	}
+	for run, err := range dryRun.plannedRuns(ctx, j.peekInputs(), &Progress{}) {
+		if err != nil { // the map ends there too, and reports it
+			break
+		}
+		// Without earlier tasks, nothing tells whose rows the file has.
+		if last := dryRun.earlier.find(j.compared(run.input), run.repeat); len(dryRun.earlier) == 0 || last.GetState() == record.Succeeded {
+			return fmt.Errorf("%w: %s would run, because %s, and so %.200q could get its output twice. To rebuild that file, remove it and repeat "+
+				"the command. If the file may keep old output, add %s", conn.ErrConflict, warning.InputName(run.position), run.reason, table, ignoreFlags([]string{table}))
+		}
+	}
+	return nil
+}
+
+// newDryRun returns a job that can build the submissions of the map, but is not opened.
+func (j *Job) newDryRun(ctx context.Context) (*Job, error) {
+	dryRun := &Job{farm: j.farm, plan: j.plan, visit: j.visit, donors: j.donors}
+	dryRun.prepareReuse()
+	return dryRun, dryRun.loadOutputHistory(ctx)
 }
 
 // jobFinder returns the function with which named.Arrive finds other jobs.
@@ -54,7 +94,9 @@ func (j *Job) peekInputs() iter.Seq2[json.RawMessage, error] {
 	if j.plan.Listed != nil {
 		return j.plan.Listed.All
 	}
-	j.peekedInputs = lookahead.Of(j.plan.Inputs)
+	if j.peekedInputs == nil {
+		j.peekedInputs = lookahead.Of(j.plan.Inputs)
+	}
 	return j.peekedInputs.Peek
 }
 
@@ -84,8 +126,7 @@ func (e earlierTasks) find(input []byte, repeat uint64) *api.Task {
 }
 
 // add records a task with one input, unless a newer job has that input.
-func (e earlierTasks) add(task *api.Task) {
-	input := string(task.Inputs[0])
+func (e earlierTasks) add(input string, task *api.Task) {
 	switch others := e[input]; {
 	case len(others) == 0 && len(e) == maxCountedInputs:
 		return // the table has no room for a new input
@@ -105,7 +146,7 @@ func (j *Job) readEarlier(ctx context.Context, jobIDs []string) (earlierTasks, e
 				return nil, err
 			}
 			task.Results, task.Value, task.Stdout, task.Stderr = nil, nil, nil, nil
-			byInput.add(task)
+			byInput.add(string(j.compared(task.Inputs[0])), task)
 		}
 	}
 	return byInput, nil

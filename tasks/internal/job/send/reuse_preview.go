@@ -3,8 +3,10 @@ package send
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"iter"
 	"maps"
 	"slices"
 
@@ -40,41 +42,68 @@ func (j *Job) Preview(ctx context.Context, progress *Progress) (sentences []stri
 	if err := j.loadOutputHistory(ctx); err != nil {
 		return nil, err
 	}
-	jobs, err := j.jobsOfCommand(ctx)
-	if err != nil {
-		return nil, err
+	inputs := j.plan.Inputs
+	if j.plan.Listed != nil {
+		inputs = j.plan.Listed.All
+	} else if j.peekedInputs != nil {
+		inputs = j.peekedInputs.All
 	}
-	earlier, err := j.readEarlier(ctx, slices.Collect(maps.Keys(jobs)))
-	if err != nil {
-		return nil, err
-	}
-	b := j.newBatcher(progress)
-	inputs, stop := b.readInputs(ctx)
-	defer stop()
-	for ; ; b.nextBatch() {
-		input, err := inputs.Next(ctx, nil)
-		if input == nil || err != nil {
-			return sentences, err
-		}
-		b.extendBatch(input)
-		msg, err := b.request(ctx, ackOnly)
+	for run, err := range j.plannedRuns(ctx, inputs, progress) {
 		if err != nil {
 			return nil, err
 		}
-		last := earlier.find(input, msg.Work.Repeat)
-		// An empty reason means that the input would reuse the result of the last task.
-		reason := cmp.Or(j.noReuseReason, reasonToRun(msg, last, jobs[last.GetJob()]))
-		if reason == "" {
-			if reason, err = j.compareSettings(ctx, msg, last.Id); err != nil {
-				return nil, err
-			}
-		}
-		if reason == "" {
-			continue
-		}
-		line, _ := j.plan.Template.Preview(input, int64(b.first)+1) // request has checked it
-		sentences = append(sentences, fmt.Sprintf("would run, because %s: %s", reason, text.Clip(line, maxPreviewLine)))
+		line, _ := j.plan.Template.Preview(run.input, int64(run.position)+1) // plannedRuns has checked it
+		sentences = append(sentences, fmt.Sprintf("would run, because %s: %s", run.reason, text.Clip(line, maxPreviewLine)))
 	}
+	return sentences, nil
+}
+
+// plannedRun is an input that would get no earlier result.
+type plannedRun struct {
+	input            json.RawMessage
+	position, repeat uint64
+	reason           string
+}
+
+// plannedRuns yields the inputs that would run. An error is the last element.
+func (j *Job) plannedRuns(ctx context.Context, inputs iter.Seq2[json.RawMessage, error], progress *Progress) iter.Seq2[plannedRun, error] {
+	return func(yield func(plannedRun, error) bool) {
+		jobs, err := j.jobsOfCommand(ctx)
+		var earlier earlierTasks
+		if err == nil {
+			earlier, err = j.readEarlier(ctx, slices.Collect(maps.Keys(jobs)))
+		}
+		if err != nil {
+			yield(plannedRun{}, err)
+			return
+		}
+		b := j.newBatcher(progress)
+		for input, err := range inputs {
+			run := plannedRun{input: input, position: b.first}
+			if err == nil {
+				run.repeat, run.reason, err = b.explainRun(ctx, input, earlier, jobs)
+			}
+			if (run.reason != "" || err != nil) && (!yield(run, err) || err != nil) {
+				return
+			}
+			b.nextBatch()
+		}
+	}
+}
+
+// explainRun returns the number of the earlier inputs with the same work, and the reason why the next
+// input would run. The reason is empty if the input would reuse the result of its last task.
+func (b *batcher) explainRun(ctx context.Context, input json.RawMessage, earlier earlierTasks, jobs map[string]record.Job) (repeat uint64, reason string, err error) {
+	b.extendBatch(input)
+	msg, err := b.request(ctx, ackOnly)
+	if err != nil {
+		return 0, "", err
+	}
+	last := earlier.find(b.compared(input), msg.Work.Repeat)
+	if reason = cmp.Or(b.noReuseReason, reasonToRun(msg, last, jobs[last.GetJob()])); reason == "" {
+		reason, err = b.compareSettings(ctx, msg, last.Id)
+	}
+	return msg.Work.Repeat, reason, err
 }
 
 // jobsOfCommand returns the client's jobs with the same command in the current folder, by their

@@ -55,7 +55,8 @@ func FindRunning(ctx context.Context, farm record.Farm, m *describe.Map) (string
 }
 
 func hasSameEarlierJobs(job record.Job, spec *api.JobSpec) bool {
-	return slices.Equal(job.From, spec.From) && slices.Equal(job.FromAll, spec.FromAll) && slices.Equal(job.After, spec.After)
+	return slices.Equal(job.From, spec.From) && slices.Equal(job.FromAll, spec.FromAll) && slices.Equal(job.After, spec.After) &&
+		slices.Equal(job.GroupBy, spec.GroupBy)
 }
 
 // refuseSecondStage returns ErrConflict if a map repeats a running stage with the same command, but

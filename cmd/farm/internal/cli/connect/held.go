@@ -12,8 +12,8 @@ import (
 
 // A job with --here writes into the user's folder, which must not happen as a side effect of an
 // unrelated command. So a command that starts a temporary local farm holds (pauses) the unfinished
-// jobs of this kind, before any worker connects. A job that was started with --detach continues. A
-// held job runs again when a command waits for it.
+// jobs of this kind, before any worker connects. A job that was started with --detach continues,
+// unless a later stage of its pipeline is held. A held job runs again when a command waits for it.
 
 const (
 	// jobsPerPage is the number of jobs in one answer of the farm.
@@ -43,7 +43,8 @@ func unfinishedHereJobs(ctx context.Context, client *tasks.Client) (jobs []*task
 	return jobs, nil
 }
 
-// holdEarlierJobs holds the unfinished jobs with --here, except detached ones. A temporary farm
+// holdEarlierJobs holds the unfinished jobs with --here, except detached ones that no held job
+// follows. A temporary farm
 // calls it before any worker connects.
 func (c *Connector) holdEarlierJobs(ctx context.Context, client *tasks.Client) error {
 	jobs, err := unfinishedHereJobs(ctx, client)
@@ -67,8 +68,28 @@ func (c *Connector) holdEarlierJobs(ctx context.Context, client *tasks.Client) e
 			return err
 		}
 		held = append(held, job)
+		if err := holdStagesBefore(ctx, client, job); err != nil {
+			return err
+		}
 	}
 	c.reportHeld(held)
+	return nil
+}
+
+// holdStagesBefore holds the unfinished jobs that a held job follows.
+func holdStagesBefore(ctx context.Context, client *tasks.Client, job *tasks.Job) error {
+	if !job.IsStage() {
+		return nil
+	}
+	job, err := client.InspectJob(ctx, job.ID)
+	if err != nil {
+		return err
+	}
+	for _, stage := range StagesBefore(job) {
+		if _, err := holdJob(ctx, client, stage); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 

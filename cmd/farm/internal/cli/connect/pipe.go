@@ -40,6 +40,9 @@ func pipeOf(stream any) *os.File {
 	return nil
 }
 
+// IsPipe reports whether a standard stream is a pipe.
+func IsPipe(stream any) bool { return pipeOf(stream) != nil }
+
 // FollowPipe calls read, which reads standard input to its end. It then keeps the local farm of the
 // command before this one running until release is called.
 func (c *Connector) FollowPipe(ctx context.Context, addr string, read func() error) (release func(), err error) {
@@ -66,6 +69,18 @@ func (c *Connector) FollowPipe(ctx context.Context, addr string, read func() err
 func (c *Connector) IsFollowed() bool {
 	out := pipeOf(c.io.OutFile())
 	return out != nil && disk.IsLocked(out)
+}
+
+// AwaitFollower is like IsFollowed, for a command that has only just started. It gives the next command
+// of the pipe the time to start too.
+func (c *Connector) AwaitFollower(ctx context.Context) bool {
+	const startTime, pollInterval = time.Second, 5 * time.Millisecond
+	ctx, cancel := context.WithTimeout(ctx, startTime)
+	defer cancel()
+	for IsPipe(c.io.OutFile()) && !c.IsFollowed() && !c.IsUnread() && ctx.Err() == nil {
+		time.Sleep(pollInterval)
+	}
+	return c.IsFollowed()
 }
 
 // IsUnread reports whether standard output is a pipe whose reader has ended.

@@ -61,6 +61,12 @@ func (a *actions) adviseSubmitted(ctx context.Context, conn *connect.Connection,
 		a.io.Message("submitted job %s with %d %s", job.ID, submitted, present.Noun(int(submitted), "input"))
 		return
 	}
+	if connect.IsPipe(a.io.OutFile()) { // a script takes the ID, as with $(…)
+		a.io.Message("submitted job %s with %d %s", job.ID, submitted, present.Noun(int(submitted), "input"))
+		a.tellIfStuck(ctx, conn, job.ID)
+		a.farm.WarnLocalFarmStops(conn)
+		return
+	}
 	a.io.Message("submitted %d %s in %d %s; \"farm job wait %s\" waits for the end, and \"farm job results %[5]s\" prints the results",
 		submitted, present.Noun(int(submitted), "input"), job.Total, present.Noun(int(job.Total), "task"), job.ID)
 	a.tellFailureLimit(job)

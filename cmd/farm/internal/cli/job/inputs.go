@@ -128,11 +128,14 @@ func (in *inputs) checkAll(ctx context.Context, all iter.Seq2[json.RawMessage, e
 }
 
 // checkFirst waits for the first input and checks it. It returns a sequence of all inputs,
-// including the first, which can be ranged over only once.
-func checkFirst(all iter.Seq2[json.RawMessage, error], check func(int64, json.RawMessage) error) (iter.Seq2[json.RawMessage, error], error) {
+// including the first, which can be ranged over only once. Without any input, it returns ifEmpty.
+func checkFirst(all iter.Seq2[json.RawMessage, error], check func(int64, json.RawMessage) error, ifEmpty error) (iter.Seq2[json.RawMessage, error], error) {
 	next, stop := iter.Pull2(all)
 	input, err, ok := next()
-	if ok && err == nil {
+	switch {
+	case !ok:
+		err = ifEmpty
+	case err == nil:
 		err = check(0, input)
 	}
 	if err != nil {

@@ -91,6 +91,15 @@ func removeJob(ctx context.Context, conn *connect.Connection, id string, cancel 
 	case !cancel:
 		return fmt.Errorf("%w; --cancel does that", err)
 	}
+	// A later stage would prevent the removal, and the user may then want the job to go on.
+	if j, err = conn.InspectJob(ctx, id); err != nil {
+		return err
+	}
+	for _, later := range j.Stages() {
+		if later.State != "succeeded" && slices.Contains(slices.Concat(later.Earlier()), id) {
+			return fmt.Errorf(`%w: job %s needs job %s, which goes on; name both to remove them`, tasks.ErrConflict, later.ID, id)
+		}
+	}
 	if _, err := conn.JobHandle(id).Cancel(ctx); err != nil {
 		return err
 	}

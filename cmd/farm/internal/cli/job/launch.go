@@ -132,6 +132,7 @@ func (o *jobOptions) newMapRun(ctx context.Context, conn *connect.Connection, in
 	spec := o.Map
 	spec.ID = cmp.Or(o.ID, o.newID)
 	run := conn.Map(spec, inputs)
+	run.CompareOnly(o.columnsInUse.compared())
 	if o.ID == "" || total == 0 { // only inputs with a known number can be read again
 		return run, nil
 	}

@@ -44,7 +44,7 @@ func (a *actions) mapCommand() *cli.Command {
 			"command prints the value of the last call. Before that, farm runs FILE.go in NS, which sets its variables to " +
 			"their first values; --continue keeps the present ones.\n\n" +
 			"Pipelines: With --from JOB, FUNC gets the result of each input of an earlier job, as soon as that is ready; several --from give one " +
-			"argument each. --from-all JOB adds a slice of all results of a job. An input that has failed is skipped in all later stages. " +
+			"argument each. The values of --grid follow them. --from-all JOB adds a slice of all results of a job, and with --group-by KEY each --from gives a slice of the results of one group. An input that has failed is skipped in all later stages. " +
 			"- is the ID that a command with --detach prints into a pipe (docs/pipelines.md).\n\n" +
 			"Failures: The first failed input ends the job. With --max-failures N the job continues until more than N inputs have failed: " +
 			"the output has null for each of them, and the exit code is 1. \"farm job failures\" lists them, and \"farm job retry\" " +

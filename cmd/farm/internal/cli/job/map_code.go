@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -27,10 +28,7 @@ import (
 // type.
 func (a *actions) previewMap(ctx context.Context, opts *mapOptions) error {
 	switch {
-	case opts.inputs.fromFarm:
-		return a.previewStage(ctx, &opts.jobOptions, func(first iter.Seq2[json.RawMessage, error]) error { return datafile.Print(a.io, first) })
-	case opts.file == "" || opts.Call == "": // without a function, the inputs have no type
-		return datafile.Print(a.io, opts.inputs.previewInputs(ctx))
+	case opts.inputs.fromFarm || opts.file == "" || opts.Call == "": // the inputs have no type
 	case work.IsFolder(opts.file):
 		if _, err := a.readFolder(ctx, opts); err != nil {
 			return err
@@ -39,6 +37,13 @@ func (a *actions) previewMap(ctx context.Context, opts *mapOptions) error {
 		if _, _, err := a.readCell(opts, ""); err != nil {
 			return err
 		}
+	}
+	switch {
+	case a.isInPreviewPipe(ctx, &opts.jobOptions):
+		asJSON := func(_ int64, input json.RawMessage) (string, error) { return string(input), nil }
+		return a.previewInPipe(ctx, &opts.jobOptions, cmp.Or(opts.Call, opts.Handler), asJSON)
+	case opts.inputs.fromFarm:
+		return a.previewStage(ctx, &opts.jobOptions, func(first iter.Seq2[json.RawMessage, error]) error { return datafile.Print(a.io, first) })
 	}
 	return datafile.Print(a.io, opts.inputs.previewInputs(ctx))
 }

@@ -51,7 +51,10 @@ type jobOptions struct {
 
 	pipedJob  string    // the ID on standard input, or ""
 	pipeBegan time.Time // with pipedJob: no command of the pipe has submitted a job before this time
-	newID     string    // without --id: the ID for a new job, if adoptUnfinishedJob has chosen one
+	// earlierPreview is on standard input in place of an ID, if all stages of the pipe have --preview.
+	earlierPreview *pipedPreview
+	columnsInUse   *columnsInUse // nil unless the inputs of a command are the rows of a table
+	newID          string        // without --id: the ID for a new job, if adoptUnfinishedJob has chosen one
 
 	addr   string
 	detach bool
@@ -149,10 +152,11 @@ func (o *jobOptions) kind() kinds.Name {
 	return kinds.Of("", o.Handler).Name
 }
 
-// openInputs opens and checks the inputs. Their Lines are nil if they come from the farm.
+// openInputs opens and checks the inputs. If they come from the farm, their Lines are those of --grid,
+// or nil.
 func (o *jobOptions) openInputs(ctx context.Context) (datafile.Inputs, error) {
 	if o.inputs.fromFarm {
-		return datafile.Inputs{}, nil
+		return o.openOwnInputs(ctx)
 	}
 	if t := o.inputs.Type; t != nil && t.Tuple { // the function has several parameters
 		o.parameters = t.Names()
@@ -171,10 +175,36 @@ func (o *jobOptions) openInputs(ctx context.Context) (datafile.Inputs, error) {
 		return in, err
 	}
 	if in.Total > 0 { // only inputs that can be read twice have been counted
-		return in, o.inputs.checkAll(ctx, in.Lines, o.checkInput)
+		if command, ok := o.inputs.Command.(commandWithAttachments); ok && !o.inputs.sweep.given() {
+			o.columnsInUse = newColumnsInUse(command)
+		}
+		return in, o.inputs.checkAll(ctx, in.Lines, func(position int64, input json.RawMessage) error {
+			o.columnsInUse.add(input)
+			return o.checkInput(position, input)
+		})
 	}
-	in.Lines, err = checkFirst(in.Lines, o.checkInput)
+	in.Lines, err = checkFirst(in.Lines, o.checkInput, o.noInputsError())
 	return in, err
+}
+
+// openOwnInputs opens the inputs that do not come from earlier jobs. Their Lines can be nil.
+func (o *jobOptions) openOwnInputs(ctx context.Context) (datafile.Inputs, error) {
+	switch {
+	case !o.inputs.fromFarm:
+		return o.inputs.open(ctx)
+	case o.inputs.sweep.given(): // package tasks fits the values to the parameters of a function
+		return o.inputs.sweep.open(o.inputs.Streams, &records.ReaderOptions{})
+	}
+	return datafile.Inputs{}, nil
+}
+
+// noInputsError returns the error for a standard input without data, or nil if that is no mistake. A
+// command with --from-all usually runs once, and its {} may be meant for a program such as xargs.
+func (o *jobOptions) noInputsError() error {
+	if !o.getsProducts || o.inputs.namedByFlag {
+		return nil
+	}
+	return usage.Errorf("%s: the command has a placeholder, but standard input has no inputs for it; to run it once with the text {}, write {{}}", o.verb)
 }
 
 // addFiles puts the files of a program or command into o.Map.

@@ -38,7 +38,7 @@ func (a *actions) showProgress(watch *jobWatch, line func() string) *console.Pro
 		if j == nil || !j.IsStage() {
 			return []string{line()}
 		}
-		return stageLines(connect.StagesBefore(j), j.ID, line())
+		return stageLines(connect.StagesBefore(j), j, line())
 	})
 }
 
@@ -46,27 +46,27 @@ func (a *actions) showProgress(watch *jobWatch, line func() string) *console.Pro
 // a small screen.
 const maxStageLines = 9
 
-// stageLines returns the progress lines of the earlier stages, followed by lastLine for the stage
-// lastID. If there are too many, it leaves out succeeded stages first.
-func stageLines(earlier []*tasks.Job, lastID, lastLine string) (lines []string) {
+// stageLines returns the progress lines of the earlier stages, followed by lastLine for the last
+// stage. If there are too many, it leaves out succeeded stages first.
+func stageLines(earlier []*tasks.Job, last *tasks.Job, lastLine string) (lines []string) {
 	hidden := max(len(earlier)-maxStageLines, 0)
 	if hidden > 0 {
-		lines = append(lines, fmt.Sprintf(`%d of %d stages; "farm job show %s" has all`, maxStageLines+1, len(earlier)+1, lastID))
+		lines = append(lines, fmt.Sprintf(`%d of %d stages; "farm job show %s" has all`, maxStageLines+1, len(earlier)+1, last.ID))
 	}
 	var shown []*tasks.Job
-	width := len(lastID)
+	width := len(view.StageName(last))
 	for _, stage := range earlier {
 		if hidden > 0 && stage.State == "succeeded" {
 			hidden--
 		} else if len(shown) < maxStageLines {
 			shown = append(shown, stage)
-			width = max(width, len(stage.ID))
+			width = max(width, len(view.StageName(stage)))
 		}
 	}
 	for _, stage := range shown {
-		lines = append(lines, fmt.Sprintf("%-*s %s", width, stage.ID, earlierLine(stage)))
+		lines = append(lines, fmt.Sprintf("%-*s %s", width, view.StageName(stage), earlierLine(stage)))
 	}
-	return append(lines, fmt.Sprintf("%-*s %s", width, lastID, lastLine))
+	return append(lines, fmt.Sprintf("%-*s %s", width, view.StageName(last), lastLine))
 }
 
 // earlierLine describes the progress of an earlier stage.
@@ -101,7 +101,7 @@ func (n *stageNotes) due(stages []*tasks.Job, now time.Time) bool {
 	var parts []string
 	ended := 0
 	for _, j := range stages {
-		parts = append(parts, j.ID+": "+view.StageProgress(j))
+		parts = append(parts, view.StageName(j)+": "+view.StageProgress(j))
 		if !j.Finished.IsZero() {
 			ended++
 		}

@@ -107,7 +107,7 @@ func (a *actions) retryJob(ctx context.Context, conn *connect.Connection, c *cli
 		if runsHere := before.Folder != ""; retried && runsHere {
 			a.tellOfBatchEnvironment(ctx, conn, id)
 		}
-		return a.io.PrintObject(c.Bool("json"), view.Job(after), func() { a.io.Message("job %s is %s: %s inputs done", after.ID, after.State, view.DoneText(after)) })
+		return a.io.PrintObject(c.Bool("json"), view.Job(after), func() { a.tellState(after) })
 	}, nil
 }
 
@@ -145,10 +145,19 @@ func (a *actions) retryPipeline(ctx context.Context, conn *connect.Connection, c
 		}
 		return a.io.PrintObject(c.Bool("json"), view.Job(after), func() {
 			for _, stage := range after.Stages() {
-				a.io.Message("job %s is %s: %s inputs done", stage.ID, stage.State, view.DoneText(stage))
+				a.tellState(stage)
 			}
 		})
 	}, nil
+}
+
+// tellState describes a job after its retry.
+func (a *actions) tellState(j *tasks.Job) {
+	verb := "is"
+	if j.State == "succeeded" || j.State == "failed" {
+		verb = "has"
+	}
+	a.io.Message("job %s %s %s: %s inputs done", view.StageName(j), verb, j.State, view.DoneText(j))
 }
 
 // newTimeout returns the time limit for the retried inputs of a job, or 0 if they keep theirs.

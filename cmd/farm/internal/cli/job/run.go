@@ -53,6 +53,7 @@ func (a *actions) runCommand() *cli.Command {
 			"With --here, each run works in the current folder instead, as with GNU parallel.\n\n" +
 			"Pipelines: With --from JOB, the command runs for each input of an earlier job. It reads that job's output on standard input, finds its " +
 			"created files in the folder, and gets no last argument. With --from-all JOB, it gets the outputs and files of all inputs. " +
+			"--group-by KEY runs the command once for each group of these inputs, and --grid combines each of them with further values. " +
 			"An input that has failed is skipped in all later stages. - is the ID that a command with --detach prints into a pipe (docs/pipelines.md):\n\n" +
 			"  farm run --detach --files 'raw/*.csv' -- ./clean {} |\n  farm run --detach --from - -- ./analyse |\n  farm run --from-all - -- ./total\n\n" +
 			"Failures: An exit code other than 0 is a failure, and the first failure ends the job unless --max-failures allows more. A command has no " +

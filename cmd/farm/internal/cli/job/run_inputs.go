@@ -7,12 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"os"
 	"slices"
+	"strings"
 
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/cli/work"
-	"farm/cmd/farm/internal/view/console"
+	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/base/text/present"
 	"farm/internal/command/argv"
@@ -39,8 +39,10 @@ func (a *actions) chooseInputs(opts *runOptions) error {
 		return nil
 	case !in.namedByFlag && detectsFormat && !command.needsInput():
 		in.runsOnce = true
-		if mayHaveData(a.io) && !in.stdinHasID && !opts.getsProducts {
-			a.io.Message("the command has no placeholder, so it runs once; add {} or --in - to run it for each line of standard input")
+		if !in.stdinHasID && !opts.getsProducts {
+			if err := a.refuseIgnoredInput(); err != nil {
+				return err
+			}
 		}
 	case in.sweep.given(): // --files and --grid have no format to choose
 	case command.needsColumns(): // each input is a row
@@ -68,19 +70,11 @@ func (a *actions) chooseInputs(opts *runOptions) error {
 	return nil
 }
 
-// mayHaveData reports whether standard input is a pipe, or a file that is not empty.
-func mayHaveData(streams *console.Streams) bool {
-	f, ok := streams.In.(*os.File)
-	if !ok {
-		return false
-	}
-	st, err := f.Stat()
-	return err == nil && (st.Mode()&os.ModeNamedPipe != 0 || (st.Mode().IsRegular() && st.Size() > 0))
-}
-
 // previewRun prints the command lines of the first inputs.
 func (a *actions) previewRun(ctx context.Context, opts *runOptions) error {
 	switch {
+	case a.isInPreviewPipe(ctx, &opts.jobOptions):
+		return a.previewInPipe(ctx, &opts.jobOptions, view.ProgramIn(strings.Join(opts.Command, " ")), opts.previewLine)
 	case opts.Reuse && len(opts.earlierJobs()) > 0:
 		a.io.Message("which inputs would run depends on the results of the earlier jobs")
 	case opts.Reuse && opts.Here:
@@ -101,9 +95,9 @@ func (a *actions) printLines(opts *runOptions, inputs iter.Seq2[json.RawMessage,
 		if err != nil {
 			return err
 		}
-		line, err := opts.template.Preview(input, position+1)
-		if err := cmp.Or(err, opts.checkSpelling(input)); err != nil {
-			return templateError(fmt.Errorf("%s: %w", warning.InputName(uint64(position)), err))
+		line, err := opts.previewLine(position, input)
+		if err != nil {
+			return err
 		}
 		position++
 		if a.io.OutTerm {
@@ -112,6 +106,15 @@ func (a *actions) printLines(opts *runOptions, inputs iter.Seq2[json.RawMessage,
 		fmt.Fprintln(a.io.Out, line)
 	}
 	return nil
+}
+
+// previewLine returns the command line of the input at a position.
+func (o *runOptions) previewLine(position int64, input json.RawMessage) (string, error) {
+	line, err := o.template.Preview(input, position+1)
+	if err := cmp.Or(err, o.checkSpelling(input)); err != nil {
+		return "", templateError(fmt.Errorf("%s: %w", warning.InputName(uint64(position)), err))
+	}
+	return line, nil
 }
 
 // checkLine returns an error if the placeholders cannot be filled for an input, or if checkSpelling

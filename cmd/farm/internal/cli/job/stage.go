@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"io"
-	"iter"
 	"slices"
 	"strings"
 	"time"
@@ -15,9 +14,8 @@ import (
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/view/datafile"
 	"farm/cmd/farm/internal/view/usage"
-	"farm/internal/base/text/present"
+	"farm/internal/base/text"
 	"farm/internal/work/names"
-	"farm/tasks"
 )
 
 // This file prepares a stage of a pipeline, which is a job that names earlier jobs with --from,
@@ -37,13 +35,17 @@ const maxPipedBytes = 4096
 func (o *jobOptions) stageFlags() []cli.Flag {
 	fromHelp := "Its output is the standard input, and its created files are in the folder"
 	fromAllHelp := "with all its outputs in order as standard input, and all its created files"
+	groupHelp := "with the outputs and files of the inputs that have this value"
 	if o.verb == "map" {
+		groupHelp = "and pass the results of the inputs that have this value as a slice"
 		fromHelp = "The function gets its result"
 		fromAllHelp = "and pass all its results as a slice"
 	}
 	return []cli.Flag{
 		cmdline.RepeatedFlag("from", "take the inputs of the earlier `JOB`, and run each as soon as it has succeeded there. "+fromHelp+
 			". - reads the ID from standard input; several --from join their jobs", &o.From),
+		cmdline.RepeatedFlag("group-by", "with --from: run once for each different value of the placeholder `KEY`, such as {sample}, "+groupHelp+"; may be repeated", &o.GroupBy),
+		&cli.BoolFlag{Name: "pass-files", Usage: "pass the files of the earlier jobs on to later stages, also those that a run has not changed", Destination: &o.PassFiles},
 		cmdline.RepeatedFlag("from-all", "run when the earlier `JOB` has succeeded, "+fromAllHelp+". JOB can be -; may be repeated", &o.FromAll),
 		cmdline.RepeatedFlag("after", "run when the earlier `JOB` has succeeded, without its results. JOB can be -; may be repeated", &o.After),
 	}
@@ -63,12 +65,14 @@ func (o *jobOptions) readStage(c *cli.Context) error {
 	switch {
 	case slices.Contains(o.earlierJobs(), ""):
 		return usage.Errorf("%s: the ID of an earlier job is empty; the command that was to print it has failed", o.verb)
+	case len(o.GroupBy) > 0 && len(o.From) == 0:
+		return usage.Errorf("%s: --group-by groups the inputs of an earlier job, so it needs --from", o.verb)
 	case !in.fromFarm:
 		return nil
-	case in.namedByFlag && len(o.From) > 0:
-		return usage.Errorf("%s: --from takes the inputs of the earlier job, so leave out --in, --files and --grid; "+
-			"--from-all and --after go with inputs of a command's own", o.verb)
-	case in.namedByFlag:
+	case len(o.From) > 0 && (c.IsSet("in") || len(in.sweep.patterns) > 0):
+		return usage.Errorf("%s: --from takes the inputs of the earlier job, so leave out --in and --files; --grid combines each of them with further values, "+
+			"and --from-all and --after go with inputs of a command's own", o.verb)
+	case in.namedByFlag && len(o.From) == 0:
 		return usage.Errorf("map: with --from-all the function gets the results in place of an input, so leave out --in, --files and --grid; " +
 			"--from adds the result of each input of another job")
 	}
@@ -81,7 +85,11 @@ func (o *jobOptions) readStage(c *cli.Context) error {
 func (a *actions) followPipe(ctx context.Context, opts *jobOptions) (release func(), err error) {
 	read := func() error {
 		opts.pipeBegan = time.Now().Add(-pipeLead)
-		id, err := a.readID(ctx, opts.verb)
+		data, err := a.readPipe(ctx, opts)
+		if err != nil || (opts.inputs.Preview && opts.takePreview(data)) {
+			return err
+		}
+		id, err := idIn(data, opts.verb)
 		opts.pipedJob = id
 		for _, jobs := range [][]string{opts.From, opts.FromAll, opts.After} {
 			for i := range jobs {
@@ -104,32 +112,39 @@ func (a *actions) followPipe(ctx context.Context, opts *jobOptions) (release fun
 	return a.farm.FollowPipe(ctx, opts.addr, read)
 }
 
-// readID returns the one word on standard input.
-func (a *actions) readID(ctx context.Context, verb string) (string, error) {
+// readPipe returns what the command before this one has printed.
+func (a *actions) readPipe(ctx context.Context, opts *jobOptions) ([]byte, error) {
 	if a.io.InTerm {
-		return "", usage.Errorf("%s: - reads the ID of a job from a pipe, as in: farm run --detach ... | farm %[1]s --from - ...", verb)
+		return nil, usage.Errorf("%s: - reads the ID of a job from a pipe, as in: farm run --detach ... | farm %[1]s --from - ...", opts.verb)
+	}
+	limit := int64(maxPipedBytes)
+	if opts.inputs.Preview {
+		limit = maxPreviewBytes
 	}
 	var data []byte
 	done := make(chan error, 1)
 	go func() { // a read cannot be interrupted, so it runs in a goroutine
 		var err error
-		data, err = io.ReadAll(io.LimitReader(a.io.In, maxPipedBytes))
+		data, err = io.ReadAll(io.LimitReader(a.io.In, limit))
 		done <- err
 	}()
 	select {
 	case err := <-done:
-		if err != nil {
-			return "", err
-		}
+		return data, err
 	case <-ctx.Done():
-		return "", context.Cause(ctx)
+		return nil, context.Cause(ctx)
 	}
+}
+
+// idIn returns the one word in the output of the command before this one.
+func idIn(data []byte, verb string) (string, error) {
 	switch words := strings.Fields(string(data)); {
 	case len(words) == 0:
 		return "", usage.Errorf("%s: standard input has no ID of a job, so nothing runs; the command before this one must succeed, with --detach", verb)
 	case len(words) > 1 || strings.HasPrefix(words[0], "{"):
 		return "", usage.Errorf("%s: standard input must have only the ID of one job, but begins with %s; "+
-			"the command before this one needs --detach, without --json or --preview", verb, names.Quote(strings.TrimSpace(string(data))))
+			"the command before this one needs --detach, without --json; --preview must be in all stages or in none",
+			verb, names.Quote(text.Clip(strings.TrimSpace(string(data)), maxPipedBytes)))
 	default:
 		return words[0], nil
 	}
@@ -155,24 +170,16 @@ func (a *actions) checkStage(ctx context.Context, conn *connect.Connection, opts
 			return err
 		}
 	}
-	if !opts.inputs.fromFarm || opts.checkInput == nil {
+	changesInputs := len(opts.GroupBy) > 0 || in.Lines != nil
+	if !opts.inputs.fromFarm || (opts.checkInput == nil && !changesInputs) {
 		return nil
 	}
-	return opts.inputs.checkAll(ctx, conn.Map(opts.Map, nil).Inputs(ctx), opts.checkInput)
-}
-
-// previewStage passes the first inputs of a stage to show. It creates no farm.
-func (a *actions) previewStage(ctx context.Context, opts *jobOptions, show func(iter.Seq2[json.RawMessage, error]) error) error {
-	a.farm.OnlyReads = true
-	conn, err := a.farm.Connect(ctx, opts.addr)
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	if len(opts.From) > 0 {
-		if j, err := conn.JobHandle(opts.From[0]).Get(ctx); err == nil {
-			a.io.Message("the job has the %d %s of job %s", j.Inputs, present.Noun(int(j.Inputs), "input"), j.ID)
+	in.Total = 0
+	return opts.inputs.checkAll(ctx, conn.Map(opts.Map, in.Lines).Inputs(ctx), func(position int64, input json.RawMessage) error {
+		in.Total++
+		if opts.checkInput == nil {
+			return nil
 		}
-	}
-	return show(datafile.Head(conn.Map(tasks.Map{From: opts.From, FromAll: opts.FromAll}, nil).Inputs(ctx)))
+		return opts.checkInput(position, input)
+	})
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"farm/cmd/farm/internal/cli/connect"
+	"farm/cmd/farm/internal/view"
 	"farm/internal/base/text/present"
 	"farm/internal/work/warning"
 	"farm/tasks"
@@ -155,7 +156,7 @@ func (a *actions) tellOfPipeline(ctx context.Context, conn *connect.Connection, 
 	}
 	for _, stage := range append(connect.StagesBefore(j), j) {
 		if stage.Reuse && (stage.ID == id || !stage.Finished.IsZero()) {
-			a.io.Message("job %s: reused %s", stage.ID, reuseText(stage))
+			a.io.Message("job %s: reused %s", view.StageName(stage), reuseText(stage))
 		}
 		if stage.Reused > 0 && stage.ID != id {
 			a.warnOfChangedFile(ctx, conn, stage.ID)

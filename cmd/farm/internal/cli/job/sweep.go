@@ -12,12 +12,10 @@ import (
 	"farm/cmd/farm/internal/view/console"
 	"farm/cmd/farm/internal/view/datafile"
 	"farm/cmd/farm/internal/view/usage"
+	"farm/internal/command/argv"
 	"farm/internal/tables/grid"
 	"farm/internal/tables/records"
 )
-
-// fileColumn is the name of the path in an input that has a file and other values.
-const fileColumn = "file"
 
 // sweep has the inputs that --files and --grid describe: each file with each combination of values.
 // Each --grid is one axis of a grid, and the files are a further axis.
@@ -128,14 +126,14 @@ func (s *sweep) selectFiles(streams *console.Streams) (paths []string, err error
 
 // nameOfPath returns the name of the parameter or field that gets the path of a file. others has
 // the names that --grid fills. If exactly one string field of t is not among them, that field gets
-// the path. Otherwise the name is fileColumn.
+// the path. Otherwise the name is argv.FileColumn.
 func nameOfPath(t *records.Type, others []string) string {
 	if t == nil {
-		return fileColumn
+		return argv.FileColumn
 	}
 	free := slices.DeleteFunc(t.Unfilled(others), func(f records.Field) bool { return f.Type.Kind != records.String })
 	if len(free) != 1 {
-		return fileColumn
+		return argv.FileColumn
 	}
 	return free[0].Name
 }
