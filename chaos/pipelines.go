@@ -13,7 +13,8 @@ import (
 	"farm/tasks"
 )
 
-// The scenario "pipelines" has three stages: clean, square and total. The first stage writes half
+// The scenario "pipelines" has four stages: clean, square, gather and total. The third one groups the
+// inputs by their last digit. The first stage writes half
 // of a file, waits at the gate of its phase, and ends the file and its output with a word that
 // differs for each attempt. The later stages copy all that they get into their own output. So the
 // total shows from which attempts its parts come. The last input fails at its gate until it is
@@ -36,8 +37,12 @@ echo $(($n * $n)) $(cat $n.out) >$n.square
 echo $1 $n $id
 `
 
+const gatherScript = `#!/bin/sh
+while read input n id; do echo $input $n $id $(cat $n.square); done >$1.group
+`
+
 const totalScript = `#!/bin/sh
-while read input n id; do echo $input $n $id $(cat $n.square); done
+cat *.group | sort -n
 `
 
 // totalOf returns the expected output of the last stage, computed with a plain loop from the output
@@ -57,7 +62,7 @@ func totalOf(cleaned string) string {
 // watches the progress of that stage. Its client process runs the last stage.
 type pipeline struct {
 	*fileJob
-	clean, total string // IDs of the other stages
+	clean, gather, total string // IDs of the other stages
 }
 
 // farmCommand runs the farm command on some farm, and returns its standard output.
@@ -67,7 +72,7 @@ type farmCommand func(ctx context.Context, args ...string) (string, error)
 // and takes a backup.
 func duringPipeline(ctx context.Context, h *harness, r *rand.Rand) (string, error) {
 	n := h.lastNumber.Add(1)
-	p := &pipeline{clean: fmt.Sprint("clean-", n), total: fmt.Sprint("total-", n)}
+	p := &pipeline{clean: fmt.Sprint("clean-", n), gather: fmt.Sprint("gather-", n), total: fmt.Sprint("total-", n)}
 	id := fmt.Sprint("square-", n)
 	// A jobFault usually kills something when a gate has opened. This one takes a backup instead.
 	backUp := jobFault{"nothing, for a backup", func(_ *fileJob, ctx context.Context, _ *rand.Rand) error { return p.backUp(ctx) }}
@@ -98,7 +103,7 @@ func duringPipeline(ctx context.Context, h *harness, r *rand.Rand) (string, erro
 // gates returns the beginning of the paths of the gate files.
 func (p *pipeline) gates() string { return filepath.Join(p.harness.cluster.gatesPath(), p.id) }
 
-// submit submits the first two stages, and starts the client of the last one.
+// submit submits the first three stages, and starts the client of the last one.
 func (p *pipeline) submit(ctx context.Context) error {
 	// The limit keeps slots free for the second stage while the first one waits at a gate.
 	if _, err := p.harness.client().SetQueue(ctx, fileQueue, tasks.QueueChange{Concurrency: new(fileSlots)}); err != nil {
@@ -106,16 +111,26 @@ func (p *pipeline) submit(ctx context.Context) error {
 	}
 	last := fmt.Sprint(p.inputs - 1)
 	clean := strings.NewReplacer("GATES", p.gates(), "PHASE", fmt.Sprint(p.phaseInputs()), "LAST", last).Replace(cleanScript)
-	if err := writeFiles(p.dir, map[string][]byte{"clean": []byte(clean), "square": []byte(squareScript), "total": []byte(totalScript)}); err != nil {
+	table := []byte("n,digit\n")
+	for n := range p.inputs {
+		table = fmt.Appendf(table, "%d,%d\n", n, n%10)
+	}
+	files := map[string][]byte{
+		"inputs.csv": table, "clean": []byte(clean), "square": []byte(squareScript), "gather": []byte(gatherScript), "total": []byte(totalScript),
+	}
+	if err := writeFiles(p.dir, files); err != nil {
 		return err
 	}
-	if _, err := p.onCluster(ctx, "run", "--detach", "--id", p.clean, "--queue", fileQueue, "--grid", "n=0.."+last, "--", "./clean", "{n}"); err != nil {
+	if _, err := p.onCluster(ctx, "run", "--detach", "--id", p.clean, "--queue", fileQueue, "--in", "inputs.csv", "--", "./clean", "{n}"); err != nil {
 		return err
 	}
 	if _, err := p.onCluster(ctx, "run", "--detach", "--id", p.id, "--from", p.clean, "--", "./square", "{n}"); err != nil {
 		return err
 	}
-	p.args = []string{"run", "--id", p.total, "--from-all", p.id, "--", "./total"}
+	if _, err := p.onCluster(ctx, "run", "--detach", "--id", p.gather, "--from", p.id, "--group-by", "{digit}", "--", "./gather", "{digit}"); err != nil {
+		return err
+	}
+	p.args = []string{"run", "--id", p.total, "--from-all", p.gather, "--", "./total"}
 	return p.startClient()
 }
 
@@ -181,6 +196,12 @@ func (p *pipeline) checkSkipped(ctx context.Context) error {
 	}
 	if j.Done != uint64(p.inputs-1) || j.Skipped != 1 || j.FailedTasks() != 0 {
 		p.harness.violate(promiseStages, "job %s must skip one of %d inputs: %+v", p.id, p.inputs, j)
+	}
+	if j, err = p.harness.client().JobHandle(p.gather).Wait(ctx); err != nil {
+		return err
+	}
+	if j.Done != j.Inputs-1 || j.Skipped != 1 {
+		p.harness.violate(promiseStages, "job %s must skip only the group of the bad input: %+v", p.gather, j)
 	}
 	return nil
 }

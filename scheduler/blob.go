@@ -166,8 +166,5 @@ func (s *State) RoomForUpload(u *record.Upload) record.Result {
 	return s.checkDiskSpace(&uploadRules, u)
 }
 
-// HasCachedFiles reports whether the state may be able to make room for new files.
-func (s *State) HasCachedFiles() bool { return s.retention.HasCachedFiles() }
-
 // FileSpace returns the present space for files.
 func (s *State) FileSpace() blobs.FileSpace { return s.blobs.Files.Space() }

@@ -19,6 +19,7 @@ import (
 	"farm/scheduler/internal/access"
 	"farm/scheduler/internal/active"
 	"farm/scheduler/internal/blobs"
+	"farm/scheduler/internal/retention"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
 )
@@ -186,6 +187,10 @@ func checkFiles(s *State) error {
 			return fmt.Errorf("task %s has succeeded, and holds its attachments", t.ID)
 		}
 	}
+	s.rec.Scan(retention.CachedPrefix, "", func(_ string, b []byte) bool {
+		held.addTask(record.MustDecodeTask(b))
+		return true
+	})
 	for _, j := range s.Jobs("", record.MaxJobs) {
 		held.addJob(j)
 	}
@@ -240,6 +245,7 @@ func endEverything(s *State) {
 	for at := s.NextDeadline(); at != 0; at = s.NextDeadline() {
 		s.Advance(at)
 	}
+	s.Step(&record.FreeFiles{Bytes: record.MaxFileBytes}) // only full disks end the cache of results
 }
 
 // The references to files are exact after each command, a replica that restarts computes the same,

@@ -201,6 +201,7 @@ func (h *history) checkLeaks() {
 		h.wait(100 * day)
 		h.catchUp()
 	}
+	h.do(&FreeFiles{Bytes: MaxFileBytes}) // only full disks end the cache of results
 	h.s.Settle()
 	for _, key := range h.replicas[0].records.keys {
 		if prefix, _, hasPrefix := strings.Cut(key, "/"); hasPrefix && !slices.Contains(lastingRecords, prefix) {

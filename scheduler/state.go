@@ -80,6 +80,8 @@ type State struct {
 	pulledTasks map[*record.Namespace]*record.Task
 	// Pipelines lets a node read the links between jobs.
 	Pipelines PipelineQueries
+	// Cache tells a node whether the state may be able to make room for new files.
+	Cache interface{ HasCachedFiles() bool }
 
 	// Steps and loops.
 
@@ -265,7 +267,7 @@ func emptyState(rec record.Records) *State {
 	s.steps = loops.NewStore(rec, &s.blobs.Files)
 	s.deferredTasks = loops.NewDeferredTasks(&s.steps, s.tasks, &s.namespaces)
 	s.pipelines = active.NewPipelines(rec, s.tasks, &s.jobs)
-	s.Pipelines = &s.pipelines
+	s.Pipelines, s.Cache = &s.pipelines, &s.retention
 	liveWork := active.NewLiveWork(s.tasks, &s.live, &s.dependencies, &s.jobs, &s.pipelines)
 	s.retention = retention.New(rec, liveWork, &s.steps, &s.deployments, &s.blobs, &s.checkpoints)
 	s.gate = loops.NewGroupGate(&s.steps, &s.namespaces, &s.deferredTasks, &s.blocked, &s.live)

@@ -123,7 +123,10 @@ func TestPipelines(t *testing.T) {
 		"Repair": commandFarm.testRepairOfPipeline, "Inputs": commandFarm.testInputsOfStages, "Functions": commandFarm.testFunctionStages,
 		"Refusals": commandFarm.testRefusedStages, "Retry": commandFarm.testRetryOfPipeline, "Interrupt": commandFarm.testInterruptedPipeline,
 		"Here": commandFarm.testPipelineHere, "OtherStageHere": commandFarm.testOtherStageHere, "ReturningID": commandFarm.testReturningID,
-		"SparedJobs": commandFarm.testFailedPipeSparesOtherJobs,
+		"SparedJobs": commandFarm.testFailedPipeSparesOtherJobs, "Groups": commandFarm.testGroupsEqualShellLoops,
+		"TaskRetry": commandFarm.testTaskRetryFinishesThePipeline, "Preview": commandFarm.testPreviewOfAPipe,
+		"IgnoredInput": commandFarm.testIgnoredStandardInput, "Reach": commandFarm.testReuseWatchesWhatRunsReach,
+		"Outputs": commandFarm.testReuseRebuildsOutputs,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -201,18 +204,18 @@ func (f commandFarm) testFunctionStages(t *testing.T) {
 
 func (f commandFarm) testRefusedStages(t *testing.T) {
 	f.shell(t, `farm queue pause never && farm run --detach --id waits --queue never --grid n=1 -- true &&
-		farm run --detach --id drops --queue never --keep-files=false -- true && farm run --detach --id stays --queue never --here -- true &&
-		farm run --id tidy --keep-files=false -- echo tidy && farm run --id messy --keep-files=false -- touch file`).has(t, 0)
+		farm run --detach --id stays --queue never --here -- true && farm run --id tidy --keep-files=false -- echo tidy`).has(t, 0)
 	for script, text := range map[string]string{
 		"farm run --detach --files 'none/*' -- cat {} | farm run --from - -- echo ran": "no ID of a job",
 		"printf 'waits\ntidy\n' | farm run --from - -- echo ran":                       "only the ID of one job",
 		"echo waits | farm run --after - -- echo {}":                                   "name the inputs with --in",
 		`farm run --from "$UNSET" -- echo ran`:                                         "is empty",
-		"farm run --from waits --grid n=1 -- echo ran":                                 "leave out --in",
+		"farm run --from waits --grid n=1 -- echo ran":                                 `already have the column "n"`,
+		"farm run --from waits --files 'raw/*' -- echo ran":                            "leave out --in",
+		"farm run --from-all waits --group-by {n} -- echo ran":                         "needs --from",
+		"farm run --pass-files -- echo ran":                                            "gets the files of an earlier job",
 		"farm run --from waits -- echo {sample}":                                       "{sample}",
 		"farm run --after waits.0 -- echo ran":                                         "name its job waits",
-		"farm run --from drops -- echo ran":                                            "again with --keep-files",
-		"farm run --from messy -- echo ran":                                            "again with --keep-files",
 		"farm run --here --from waits -- echo ran":                                     "--here to both jobs",
 		"farm run --from stays -- echo ran":                                            "--here to both jobs",
 		"farm run --ssh lab --from waits -- echo ran":                                  `"farm worker --ssh"`,
@@ -235,7 +238,7 @@ func (f commandFarm) testRetryOfPipeline(t *testing.T) {
 	f.shell(t, pipeline).has(t, 1, "has failed in job slow", `"farm job retry end"`)
 	f.shell(t, "farm job wait middle; farm job wait end; farm job results --max-failures -1 middle").has(t, 1, "has failed in job slow")
 	f.shell(t, "farm job remove slow").has(t, exitRefused, "middle")
-	f.shell(t, "farm job retry --timeout 1h end").has(t, 0, "job slow is", "job middle is", "job end is")
+	f.shell(t, "farm job retry --timeout 1h end").has(t, 0, "job slow ", "job middle ", "job end ")
 	f.shell(t, "farm job wait end && farm job results end").prints(t, "1\n2\n3\n")
 	f.shell(t, "farm task show slow.1/r1").printsPart(t, "1h")
 	f.shell(t, pipeline).prints(t, "1\n2\n3\n")
@@ -263,7 +266,7 @@ func (f commandFarm) testPipelineHere(t *testing.T) {
 	writeScript(t, f.dir, "first", "#!/bin/sh\ntail -n 1 $1 >$(basename $1).1\n")
 	writeScript(t, f.dir, "second", "#!/bin/sh\ncat $1.1 $1.1 >$1.2\n")
 	writeScript(t, f.dir, "third", "#!/bin/sh\necho $(cat *.2)\n")
-	const pipeline = `farm run --here --detach --reuse --files 'raw/*' -- ./first {} |
+	const pipeline = `farm run --here --detach --reuse --ignore-changes second --files 'raw/*' -- ./first {} |
 		farm run --here --detach --reuse --from - -- ./second {/} | farm run --here --reuse --from-all - -- ./third`
 	run := func(want, reused string) {
 		t.Helper()

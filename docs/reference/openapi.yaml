@@ -423,6 +423,7 @@ components:
         extra_seconds: {type: number, description: "time for which inputs have had two attempts, all added up"}
         from: {type: array, items: {type: string}, description: "jobs of which each input gets its own result (--from)"}
         from_all: {type: array, items: {type: string}, description: "jobs of which each input gets all results (--from-all)"}
+        group_by: {type: array, items: {type: string}, description: "placeholders by which it groups the inputs of from (--group-by)"}
         after: {type: array, items: {type: string}, description: "further jobs that must succeed first (--after)"}
         skipped: {type: integer, format: int64, description: "number of inputs that have not run, because an earlier job lacks a result"}
         skipped_tasks: {type: integer, format: int64, description: "number of tasks that have skipped inputs and no failed one"}
@@ -462,8 +463,10 @@ components:
         keep_files: {type: boolean, description: "whether farm keeps the files that the command creates. Without this member it keeps them within half of its space for files"}
         keep_failed_files: {type: boolean, description: "like keep_files, but also for failed runs"}
         reuse: {type: boolean, description: "whether an input gets the result of an earlier run with the same work"}
-        from: {type: array, items: {type: string}, description: "earlier jobs, instead of inputs: each of their inputs runs as soon as it has succeeded there, with its results and files. The field after names jobs that only have to succeed first"}
+        from: {type: array, items: {type: string}, description: "earlier jobs: each of their inputs runs as soon as it has succeeded there, with its results and files. If the job has inputs too, it combines each of them with each of those. The field after names jobs that only have to succeed first"}
         from_all: {type: array, items: {type: string}, description: "earlier jobs that must succeed first, and whose results and files each run gets together"}
+        group_by: {type: array, items: {type: string}, description: "placeholders such as {sample}: the job has one input for each different key among the inputs of from, with the results and files of all its members"}
+        pass_files: {type: boolean, description: "whether the command passes on the files of earlier jobs that it has not changed"}
         speculate: {type: boolean, description: "whether a slow input gets a second attempt on an idle worker, as with --speculate"}
         fold_namespace: {type: string, description: "namespace in which farm calls fold_call with each result"}
         fold_call: {type: string, description: "function of the fold"}
@@ -662,6 +665,7 @@ components:
         state: {type: string, description: "state of the job"}
         from: {type: array, items: {type: string}, description: "jobs of which each input gets its own result (--from)"}
         from_all: {type: array, items: {type: string}, description: "jobs of which each input gets all results (--from-all)"}
+        group_by: {type: array, items: {type: string}, description: "placeholders by which it groups the inputs of from (--group-by)"}
         after: {type: array, items: {type: string}, description: "further jobs that must succeed first (--after)"}
         inputs: {type: integer, format: int64, description: "number of inputs"}
         done: {type: integer, format: int64, description: "number of inputs with a result"}
@@ -725,6 +729,7 @@ components:
         extra_seconds: {type: number, description: "time for which inputs have had two attempts, all added up"}
         from: {type: array, items: {type: string}, description: "jobs of which each input gets its own result (--from)"}
         from_all: {type: array, items: {type: string}, description: "jobs of which each input gets all results (--from-all)"}
+        group_by: {type: array, items: {type: string}, description: "placeholders by which it groups the inputs of from (--group-by)"}
         after: {type: array, items: {type: string}, description: "further jobs that must succeed first (--after)"}
         skipped: {type: integer, format: int64, description: "number of inputs that have not run, because an earlier job lacks a result"}
         skipped_tasks: {type: integer, format: int64, description: "number of tasks that have skipped inputs and no failed one"}

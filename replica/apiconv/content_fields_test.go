@@ -37,6 +37,7 @@ var notCompared = map[string]string{
 	"Work.file_attributes": "it depends on the workers at the time of the request",
 	"Work.folders":         "the job itself creates such folders",
 	"Work.exported":        "it follows from the command line and the environment of the client",
+	"Work.own_arguments":   "they follow from the input",
 	"Work.leftovers":       "stored work lacks the default, and must continue",
 
 	"JobSpec.default_engine":    "as in Work; a map states it as its engine too, which gives the warning",
@@ -46,6 +47,7 @@ var notCompared = map[string]string{
 	"JobSpec.fold_needs_keys":   "it follows from the code, and a job of release 0.12 continues without it",
 	"JobSpec.leftovers":         "as in Work; the client refuses to discard the files of a job that keeps them",
 	"JobSpec.attached":          "the state has it apart from the body, see attachmentDifferences",
+	"JobSpec.compared_columns":  "they only serve the reuse of results",
 	"JobSpec.input_type":        "it follows from the program",
 	"JobSpec.signature":         "it follows from the code, and a job of release 0.11 continues without it",
 }

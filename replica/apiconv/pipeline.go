@@ -220,3 +220,11 @@ func FollowedJobs(s *scheduler.State, taskIDs []string) (jobs []string) {
 	}
 	return jobs
 }
+
+// AddMembers adds the members of a submission to its command, if its job groups or spreads. Call it
+// after AddMapSpan.
+func AddMembers(s *scheduler.State, cmd *record.Submit, members []*api.Members) {
+	if job := s.Job(cmd.Job); job != nil && job.Stage != nil && job.Stage.Shape != record.Paired && cmd.Options != nil && len(members) > 0 {
+		cmd.Options.SetMembers(membersOf(members))
+	}
+}

@@ -57,7 +57,7 @@ func newPipelineWorld(t *testing.T, seed uint64) *pipelineWorld {
 		Stage: record.StageSecured, Members: []record.Member{{Node: "n1", Key: record.Fingerprint{1}}},
 		Authority: record.Authority{Certificate: []byte("certificate"), PrivateKey: []byte("key")}, Admin: record.Fingerprint{2},
 	})
-	w.want(record.OK, &record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 3, Has: []string{"kind:command", "level:12"}})
+	w.want(record.OK, &record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 3, Has: []string{"kind:command", "level:12", "level:13"}})
 	return w
 }
 
@@ -577,7 +577,7 @@ func TestStageKeepsItsEarlierJobs(t *testing.T) {
 	w.want(record.Conflict, &record.PurgeTask{ID: "a1.0"})
 	w.want(record.OK, &record.WorkerLost{Worker: "w", Incarnation: 1})
 	passDays(20)
-	w.want(record.OK, &record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 3, Has: []string{"kind:command", "level:12"}})
+	w.want(record.OK, &record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 3, Has: []string{"kind:command", "level:12", "level:13"}})
 	w.finish()
 	passDays(6)
 	w.stage("b").bad = nil

@@ -1,7 +1,6 @@
 package apiconv
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -57,10 +56,6 @@ func Submit(req *api.Submit) (*record.Submit, error) {
 		if cmd.Options.Attached, err = attachmentsOf(req.Attached); err != nil {
 			return nil, err
 		}
-	}
-	if len(req.Members) > 0 {
-		cmd.Options = cmp.Or(cmd.Options, &record.TaskOptions{})
-		cmd.Options.SetMembers(membersOf(req.Members))
 	}
 	if req.Job != "" {
 		cmd.Inputs = uint64(max(mapjob.InputCount(req.Work), 1)) // a task without a list of inputs counts as one

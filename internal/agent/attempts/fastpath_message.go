@@ -86,13 +86,13 @@ func (t *templates) runsLikePart(subtask *api.Submit) bool {
 func hasOptions(subtask *api.Submit) bool {
 	// The bitwise OR of numbers is 0 only if all of them are 0.
 	times := subtask.Timeout | subtask.Delay | subtask.Linger | subtask.Backoff | subtask.BackoffMax |
-		subtask.Deadline | subtask.Within | subtask.At | subtask.Keep | subtask.Duration
+		subtask.Deadline | subtask.Within | subtask.At | subtask.Keep | subtask.Duration | subtask.CachedSince
 	numbers := subtask.RoomWait | subtask.RoomWaited | subtask.Memory | int64(subtask.Retries|subtask.Cpus) | int64(subtask.Priority|subtask.FailAfterLosses)
 	texts := len(subtask.Job) + len(subtask.Queue) + len(subtask.Key) + len(subtask.AfterWhen) +
 		len(subtask.Trace) + len(subtask.ReuseJob) + len(subtask.Follows) + len(subtask.Step)
 	hasFlag := subtask.Wait || subtask.Detached || subtask.Awaited || subtask.ReportsWaits ||
 		subtask.Reuse || subtask.NoReceipt || subtask.Leftovers != api.Leftovers_LEFTOVERS_UNSTATED
-	hasStruct := subtask.Unique != nil || subtask.Attached != nil || len(subtask.After)+len(subtask.Resources) > 0
+	hasStruct := subtask.Unique != nil || subtask.Attached != nil || len(subtask.After)+len(subtask.Resources)+len(subtask.Members) > 0
 	return times|numbers != 0 || texts > 0 || hasFlag || hasStruct
 }
 
@@ -101,7 +101,8 @@ func isPlainMessage(work *api.Work) bool {
 	numbers := work.First | work.ReadAt | work.Repeat | uint64(work.DividedAfter|work.BlockInputs)
 	texts := len(work.Source) + len(work.Engine) + len(work.DefaultEngine) + len(work.Handler) + len(work.Host)
 	data := len(work.Input) + len(work.Block) + len(work.Declared) + len(work.Purpose)
-	lists := len(work.Originals) + len(work.Args) + len(work.Files) + len(work.Argv) + len(work.Env) + len(work.Named) + len(work.Folders) + len(work.Exported)
+	lists := len(work.Originals) + len(work.Args) + len(work.Files) + len(work.Argv) + len(work.Env) + len(work.Named) + len(work.Folders) +
+		len(work.Exported) + len(work.OwnArguments)
 	hasFlag := work.Divisible || work.Automatic || work.Yielded || work.KeepFiles || work.KeepFailedFiles || work.Leftovers != api.Leftovers_LEFTOVERS_UNSTATED
 	hasStruct := work.Set != nil || work.FoldPart != nil
 	hasMore := numbers != 0 || texts+data+lists > 0 || hasFlag || hasStruct

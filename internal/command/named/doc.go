@@ -19,7 +19,7 @@
 // A command also uses files that its line does not name. So a Visit scans the client's folder
 // before a job, and again if the job has run something. A ledger in the user's cache keeps the
 // changes, each with the job during which it has happened. A job that would reuse or keep a result
-// stops if such a file has changed since. Visit.Changes applies that rule.
+// stops if such a file has changed or appeared since. Visit.Changes applies that rule.
 //
 // The comments use these terms:
 //

@@ -71,7 +71,8 @@ func modulesOf(job Job, words shell.Words) (found []string) {
 	root := realPath(".")
 	addIfInside := func(name string) (isInside bool) {
 		relative, err := filepath.Rel(root, realPath(name))
-		if isInside = path.IsAbs(name) && err == nil && filepath.IsLocal(relative); isInside {
+		isInside = path.IsAbs(name) && err == nil && filepath.IsLocal(relative)
+		if isInside {
 			found = append(found, escape.Replace(relative))
 		}
 		return isInside

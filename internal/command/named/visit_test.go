@@ -90,11 +90,11 @@ func TestChangesInTheFolder(t *testing.T) {
 		{"edit of a made table during the run", "run echo 1 >t, echo 'echo 22 >t' >edit, run sh edit, reuse sh edit", "t"},
 		{"table that a job makes again", ran + "run date +%N >t, add " + one + ", run date +%N >t, " + last, "t"},
 		{"table that another job names", ran + "echo >>lib/data, run wc lib/data, " + last, "lib/data"},
-		{"new file that grows", ran + "echo >notes, " + last + ", echo >>notes, " + last, ""},
+		{"new file", ran + "echo >notes, " + last, "notes"},
 		{"new file before a further run", ran + "echo >notes, add " + one + ", echo >>notes, " + last, "notes"},
 		{"own products", ran + ran + "add " + one + ", " + last, ""},
 		{"products of other options", "run sh one -v out/1, " + ran + last, ""},
-		{"script of a later stage", pipeline + "echo >>two, " + last, ""},
+		{"script of a later stage", pipeline + "echo >>two, " + last, "two"},
 		{"products of a later stage", pipeline + again + again + last, ""},
 		{"removed products of a later stage", pipeline + again + "rm cases/1 out/two.side, " + last, ""},
 		{"input of an earlier stage", "run cp in/{} out/{}, run cat out/{}, echo >>in/1, add cp in/{} out/{}, reuse cat out/{}", ""},
@@ -129,9 +129,9 @@ func TestChangesInTheFolder(t *testing.T) {
 	}
 }
 
-func TestRemovedOutputIsNamedOnce(t *testing.T) {
-	said := newProject(t).replay([]string{"echo 'echo >out/a' >s", "run sh s", "rm out/a", "reuse sh s", "reuse sh s"})
-	if !strings.Contains(said[1], `does not restore the output "out/a"`) || said[2] != "" {
+func TestRemovedOutputEndsTheReuse(t *testing.T) {
+	said := newProject(t).replay([]string{"echo 'echo >out/a' >s", "run sh s", "rm out/a", "reuse sh s", "run sh s", "reuse sh s"})
+	if !strings.Contains(said[1], `"out/a" has been removed`) || said[3] != "" {
 		t.Errorf("%q", said)
 	}
 }

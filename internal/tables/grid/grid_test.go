@@ -53,7 +53,7 @@ func TestWrongValues(t *testing.T) {
 		"x": "NAME=VALUES", "=1": "NAME=VALUES", "x=": "empty value", "x=1,,2": "empty value", "x=1,": "empty value",
 		"x=a..z": "not a range", "x=1..": "not a range", "x=1...3": "not a range", "x=1..9/2": "not a range", "x=1..9..2..3": "not a range",
 		"x=0.1..0.5": "needs a step", "x=1..5..0": "never reaches", "x=1..5..-1": "never reaches",
-		"x=1-4": `write 1..4 for the range, or 'x="1-4"'`, "x=7,0-20:5": "write 0..20..5 ", "x=01-10": "write 01..10 ", "x=0.1-0.5": "0.1..0.5..STEP",
+		"x=1-4": `write 1..4 for the range, or put each such text in double quotes, as in 'x="1-4",…'`, "x=7,0-20:5": "write 0..20..5 ", "x=01-10": "write 01..10 ", "x=0.1-0.5": "0.1..0.5..STEP",
 		"x=1..2..9": "write 1..9..2,", "x=0..0.1..1": "write 0..1..0.1,",
 		`x="a`: "never closed", `x="a"b`: "after a closing", "x=\xff": "UTF-8",
 		"x=0..10000000": "more than 10000000", "x=a,1..10000000": "more than 10000000", "x=1..1" + strings.Repeat("0", 30): "more than 10000000",

@@ -15,7 +15,7 @@ func (s *Session) permitDefaultFiles(state *scheduler.State, assignment *api.Ass
 	}
 	space := s.defaultSpace.Load()
 	room := state.FileSpace().DefaultRoom(space)
-	if room < space && state.HasCachedFiles() { // the scheduler makes room when it gets the report
+	if room < space && state.Cache.HasCachedFiles() { // the scheduler makes room when it gets the report
 		room = space
 	}
 	assignment.DefaultFileRoom = max(room, 1) // 0 would mean that no files are kept by default

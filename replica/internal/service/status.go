@@ -92,7 +92,7 @@ func (s *Service) statusFor(ctx context.Context, stale, own bool) *api.Status {
 			}
 		}
 		usable := usableDiskSpace(status.Nodes)
-		if state.HasCachedFiles() { // the cache gives way, and has at most all default files
+		if state.Cache.HasCachedFiles() { // the cache gives way, and has at most all default files
 			usable = max(usable, usable+state.FileSpace().DefaultBytes()) // max guards against an overflow
 		}
 		status.FileRoom = min(state.FileSpace().Room(), usable)

@@ -61,6 +61,7 @@ func (s *Service) completeSubmit(cmd *record.Submit, req *api.Submit, by string)
 	if req.Job != "" || req.Reuse {
 		s.store.FSM.View(func(state *scheduler.State) {
 			apiconv.AddMapSpan(state, cmd, req.Work)
+			apiconv.AddMembers(state, cmd, req.Members)
 			err = apiconv.AddFingerprint(state, cmd, req)
 		})
 	}

@@ -25,6 +25,7 @@ type expectedStage struct {
 	number      int // position in the order of creation
 	earlier     []*expectedStage
 	uses        []record.Use // how the job uses each earlier job
+	shape       record.Shape
 	inputs      uint64
 	wantResults []string // results of a plain loop
 
@@ -146,12 +147,12 @@ func (c *checker) addStage(open *record.OpenJob) {
 		panic("the job " + open.ID + " has no event")
 	}
 	event := p.Events[0]
-	stage := &expectedStage{Event: event, created: c.state.Job(open.ID).Created, inputs: uint64(event.N), hasLackedResult: map[uint64]bool{}}
+	stage := &expectedStage{Event: event, created: c.state.Job(open.ID).Created, shape: open.Shape, inputs: uint64(event.N), hasLackedResult: map[uint64]bool{}}
 	for _, ref := range open.Earlier {
 		stage.earlier = append(stage.earlier, c.stage(ref.ID))
 		stage.uses = append(stage.uses, ref.Use)
 		if ref.Use == record.FromEach {
-			stage.inputs = c.stage(ref.ID).inputs
+			stage.inputs = inputsFor(open.Shape, c.stage(ref.ID).inputs)
 		}
 	}
 	for position := range stage.inputs {
@@ -159,7 +160,9 @@ func (c *checker) addStage(open *record.OpenJob) {
 		for i, earlier := range stage.earlier {
 			switch stage.uses[i] {
 			case record.FromEach:
-				products = append(products, earlier.wantResults[position])
+				for _, source := range stage.sources(earlier, position) {
+					products = append(products, earlier.wantResults[source])
+				}
 			case record.FromAll:
 				products = append(products, earlier.wantResults...)
 			case record.AfterAll: // the stage only waits, and gets no products
@@ -265,7 +268,8 @@ func (c *checker) checkResult(stage *expectedStage, position uint64, result stri
 		c.world.fail("stage", "input %d of job %s has the result %s, but a plain loop gives %s", position, stage.ID, result, stage.wantResults[position])
 	}
 	for i, earlier := range stage.earlier {
-		hasProduct := stage.uses[i] == record.FromEach && earlier.ends[position] == hasResult
+		lacksResult := func(source uint64) bool { return earlier.ends[source] != hasResult }
+		hasProduct := stage.uses[i] == record.FromEach && !slices.ContainsFunc(stage.sources(earlier, position), lacksResult)
 		if !earlier.succeeded && !hasProduct {
 			c.world.fail("stage", "input %d of job %s has a result before job %s permits it", position, stage.ID, earlier.ID)
 		}
@@ -278,7 +282,7 @@ func (c *checker) checkSkip(stage *expectedStage, position uint64) {
 	for i, earlier := range stage.earlier {
 		hasCause := earlier.hasEverFailed
 		if stage.uses[i] == record.FromEach {
-			hasCause = earlier.hasLackedResult[position]
+			hasCause = slices.ContainsFunc(stage.sources(earlier, position), func(source uint64) bool { return earlier.hasLackedResult[source] })
 		}
 		if hasCause {
 			return

@@ -18,6 +18,7 @@ import (
 // This file has the plans with pipelines, and their clients. A pipeline consists of jobs, called
 // stages, that use the results of earlier jobs. A stage takes one result for each of its inputs
 // (each), or all results at once (all), or only waits for the end of the earlier job (after).
+// It can also take the results of a group (group), or give each result to several inputs (spread).
 
 // Verbs of events about pipelines.
 const (
@@ -40,7 +41,44 @@ const opCommand = "command"
 
 const commandNeed = "kind:" + string(kinds.Command)
 
-var usesByName = map[string]record.Use{"each": record.FromEach, "all": record.FromAll, "after": record.AfterAll}
+var usesByName = map[string]record.Use{"each": record.FromEach, "all": record.FromAll, "after": record.AfterAll,
+	"group": record.FromEach, "spread": record.FromEach}
+
+var shapesByName = map[string]record.Shape{"group": record.Grouped, "spread": record.Spread}
+
+// A stage that groups has at most groupCount inputs. One that spreads has spreadFactor inputs for each
+// earlier one.
+const groupCount, spreadFactor = 3, 2
+
+// inputsFor returns the number of inputs of a stage whose first earlier job has the given number.
+func inputsFor(shape record.Shape, earlier uint64) uint64 {
+	switch shape {
+	case record.Grouped:
+		return min(earlier, groupCount)
+	case record.Spread:
+		return earlier * spreadFactor
+	default:
+		return earlier
+	}
+}
+
+// sources returns the positions whose results an input gets from an earlier job with the use FromEach.
+// The groups are uneven, and their members lie apart.
+func (s *expectedStage) sources(earlier *expectedStage, position uint64) (positions []uint64) {
+	switch s.shape {
+	case record.Grouped:
+		for p := range earlier.inputs {
+			if p == position || (p >= s.inputs && p*p%s.inputs == position) {
+				positions = append(positions, p)
+			}
+		}
+		return positions
+	case record.Spread:
+		return []uint64{position / spreadFactor}
+	default:
+		return []uint64{position}
+	}
+}
 
 // drawPipelines generates a pipeline, and repeats it with edits.
 func drawPipelines(seed uint64) *Plan {
@@ -87,6 +125,9 @@ func (p *planner) drawStages() (stages []Event) {
 			earlier = []string{"each/" + first.ID}
 			if second := stages[p.intN(i)]; second.N == e.N && second.ID != first.ID {
 				earlier = append(earlier, "each/"+second.ID)
+			}
+			if use := oneOf(p, "each", "each", "each", "group", "spread"); use != "each" && first.N <= 12 {
+				earlier, e.N = []string{use + "/" + first.ID}, int64(inputsFor(shapesByName[use], uint64(first.N)))
 			}
 		}
 		for _, use := range []string{"all/", "after/"} {
@@ -187,6 +228,7 @@ func (w *world) openStage(e *Event, tries int) {
 	for _, link := range splitList(e.After) {
 		use, job, _ := strings.Cut(link, "/")
 		c.Earlier = append(c.Earlier, record.EarlierJob{ID: job, Use: usesByName[use]})
+		c.Shape = max(c.Shape, shapesByName[use])
 	}
 	w.askOnce(c, func(bool) { // whatever the answer, the next try looks whether the job is open
 		w.after(time.Duration(tries)*5*time.Millisecond, func() { w.openStage(e, tries+1) })
@@ -227,7 +269,7 @@ func (w *world) continueStage(id string) {
 // batchSize returns the number of inputs that the client submits from a position on. Each job has
 // other sizes.
 func (s *expectedStage) batchSize(first uint64) uint64 {
-	if s.Op == opCommand {
+	if s.Op == opCommand || s.shape != record.Paired {
 		return 1
 	}
 	return min(1+uint64(hashOf(fmt.Sprint(s.ID, first))%7), s.inputs-first)
@@ -243,6 +285,13 @@ func (w *world) batchOf(stage *expectedStage, first uint64) *record.Submit {
 		panic(err)
 	}
 	apiconv.AddMapSpan(w.checker.state, c, work)
+	if stage.shape != record.Paired {
+		var members record.Spans
+		for _, position := range stage.sources(stage.earlier[0], first) {
+			members = append(members, record.Span{First: position, Count: 1})
+		}
+		c.Options.SetMembers(record.Members{members})
+	}
 	if stage.Op == opCommand {
 		c.Options.Work, c.Options.Needs = string(kinds.Command), []string{commandNeed}
 		c.Options.Fingerprint = &record.WorkFingerprint{Sum: chunk.HashOf(fmt.Append(nil, stage.Key, " ", first)), Reuse: true}

@@ -78,7 +78,8 @@ func (w *worker) productsAt(task *record.Task, stage *expectedStage, position ui
 		var from, missing uint64 // first position and number of the products
 		switch ref.Use {
 		case record.FromEach:
-			from, missing = position, 1
+			sources := stage.sources(stage.earlier[i], position)
+			from, missing = sources[0], uint64(len(sources))
 		case record.FromAll:
 			missing = stage.earlier[i].inputs
 		case record.AfterAll: // the stage only waits, and needs no products

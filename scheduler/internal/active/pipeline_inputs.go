@@ -39,7 +39,8 @@ func (p *Pipelines) Look(job *record.Job, task *record.Task) (found record.Stage
 	if found.Skip != "" || found.Awaits != "" {
 		return found
 	}
-	if found.Refusal = p.explainUnevenFiles(job, task); found.Refusal != "" {
+	found.Refusal = p.explainUnevenFiles(job, task)
+	if found.Refusal != "" {
 		return found
 	}
 	// A task that can reuse a result needs the digest: the hash of the products that all inputs of

@@ -228,21 +228,43 @@ func (r *Store) MakeRoomFor(report *record.Complete, at record.Moment) (isDone b
 		}
 		fits = func() bool { return r.blobs.Files.FitsByDefault(report.Files, report.DefaultSpace) }
 	}
-	return r.evictUntil(fits, at)
+	return r.evictUntil(fits, false /* withSmall */, at)
 }
 
-// evictUntil removes files from the cache until there is enough room, or the cache has no more. isDone
-// is false if it has stopped at maxEvictions.
-func (r *Store) evictUntil(isEnough func() bool, at record.Moment) (isDone bool) {
+// hasCache reports whether freeDisk may be able to free anything.
+func (r *Store) hasCache() bool { return r.cacheTotal().Count > 0 || r.HasCachedFiles() }
+
+// freeDisk shrinks the cache by about the given number of bytes, and returns how many are still lacking.
+func (r *Store) freeDisk(bytes uint64, at record.Moment) (lacking uint64) {
+	if at.Level < since.CachedResults {
+		return bytes
+	}
+	used := func() uint64 { return r.blobs.Files.Bytes() + r.cacheTotal().Bytes }
+	before := used()
+	if isDone := r.evictUntil(func() bool { return before-used() >= bytes }, true /* withSmall */, at); !isDone {
+		return 0 // the cache has more for the next call
+	}
+	return bytes - min(before-used(), bytes)
+}
+
+// evictUntil removes files from the cache until there is enough room, or the cache has no more. With
+// withSmall, the results without files follow. isDone is false if it has stopped at maxEvictions.
+func (r *Store) evictUntil(isEnough func() bool, withSmall bool, at record.Moment) (isDone bool) {
 	for range maxEvictions {
 		if isEnough() {
 			return true
 		}
-		if result := r.leastUsed(largeUsePrefix); result != nil {
-			r.uncache(result)
-		} else if !r.evictSpentTask(at) {
+		result := r.leastUsed(largeUsePrefix)
+		if result == nil && r.evictSpentTask(at) {
+			continue
+		}
+		if result == nil && withSmall {
+			result = r.leastUsed(smallUsePrefix)
+		}
+		if result == nil {
 			return true
 		}
+		r.uncache(result)
 	}
 	return false
 }

@@ -49,16 +49,10 @@ func (r *Store) FreeFiles(cmd *record.FreeFiles, isFull bool, at record.Moment) 
 	if at.Level < since.YieldingFiles {
 		return record.Refuse(record.Invalid, "files give way only from feature level %d on", since.YieldingFiles)
 	}
-	var freedBytes uint64
-	if before := r.blobs.Files.Bytes(); at.Level >= since.CachedResults {
-		isDone := r.evictUntil(func() bool { return before-r.blobs.Files.Bytes() >= cmd.Bytes }, at)
-		if !isDone {
-			return record.Result{Code: record.OK}
-		}
-		freedBytes = before - r.blobs.Files.Bytes()
-	}
+	lacking := r.freeDisk(cmd.Bytes, at)
 	bundles := r.removableBundles(isFull, at)
-	for count := 0; count < maxFreedBundles && freedBytes < cmd.Bytes && len(bundles) > 0; count++ {
+	var freedBytes uint64
+	for count := 0; count < maxFreedBundles && freedBytes < lacking && len(bundles) > 0; count++ {
 		oldest := 0
 		for i := range bundles {
 			if bundles[i].Created < bundles[oldest].Created {
@@ -80,7 +74,7 @@ func (r *Store) FreeFiles(cmd *record.FreeFiles, isFull bool, at record.Moment) 
 
 // CanFreeFiles reports whether FreeFiles would remove files.
 func (r *Store) CanFreeFiles(isFull bool, at record.Moment) bool {
-	return r.HasCachedFiles() || len(r.removableBundles(isFull, at)) > 0
+	return r.hasCache() || len(r.removableBundles(isFull, at)) > 0
 }
 
 // removableBundles returns the oldest bundle of each loop history, if it can be removed.

@@ -40,8 +40,8 @@ func TestStandardInputHere(t *testing.T) {
 // Only the files that a stage has created or changed are its product.
 func TestInheritedFiles(t *testing.T) {
 	u := use(t)
-	a := u.run(shell("mkdir -p d empty; for f in kept edited moved removed d/{}; do echo {} > $f; done; chmod +x kept; ln -s kept link"), 1)
-	b := u.run(from(shell("test -x kept -a -d empty -a ! -e link && echo more >> edited && mv moved renamed && rm removed && cat d/1"), a))
+	a := u.run(shell("mkdir -p d empty; for f in kept edited moved removed d/{}; do echo {} > $f; done; chmod +x kept"), 1)
+	b := u.run(from(shell("test -x kept -a -d empty && echo more >> edited && mv moved renamed && rm removed && cat d/1"), a))
 	u.want(b, "1\n")
 	created := files{}
 	for _, err := range u.JobResultsWith(t.Context(), b.id, tasks.ResultOptions{EachFile: created}) {
@@ -69,7 +69,12 @@ func TestFilesOfSeveralInputs(t *testing.T) {
 func TestFilesWithOneName(t *testing.T) {
 	u := use(t)
 	a := u.run(shell("echo same > log; true {}"), 1, 2)
-	u.want(u.run(fromAll(shell("true"), a)), fmt.Sprintf(`limit: both input 0 of job %s and input 1 of job %[1]s have created "log"…$TMPDIR…`, a.id))
+	u.want(u.run(fromAll(shell("cat log"), a)), "same\n")
+	logging := shell("echo {} | tee log")
+	different := u.run(logging, 1, 2)
+	u.want(u.run(fromAll(shell("cat"), different)), fmt.Sprintf(`limit: both input 0 of job %s and input 1 of job %[1]s have created "log"…--keep-files=false…`, different.id))
+	logging.DiscardFiles = true
+	u.want(u.run(fromAll(shell("cat; ls"), u.run(logging, 1, 2))), "1\n2\n")
 	folder := u.run(shell("mkdir log; touch log/{}"), 1, 2)
 	u.want(u.run(from(shell("true"), a, folder)), `…have created "log"…`, `…have created "log"…`)
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -30,8 +31,8 @@ const (
 
 // The letters of a treatment, see api.Outcome.Treatment.
 const (
-	changedMark = "c"
-	leftMark    = "l"
+	changedMark = 'c'
+	leftMark    = 'l'
 	unevenMark  = "?"
 	// maxTreatment is the greatest number of letters.
 	maxTreatment = 64
@@ -125,19 +126,26 @@ func (c *collector) addTreatment(outcome *api.Outcome, bundles []inheritedBundle
 	}
 }
 
-// treatmentOf returns a letter for each series of files that are all changed, or all left alone. So
-// the products of two samples have the same treatment if the same sorts of files are changed, however
-// many they are. The files are sorted by their extensions, because their names contain the sample.
-func treatmentOf(names []string, isChanged func(string) bool) (letters string) {
-	slices.SortFunc(names, func(a, b string) int { return cmp.Or(cmp.Compare(path.Ext(a), path.Ext(b)), cmp.Compare(a, b)) })
+// treatmentOf describes which files of a product are changed. The names contain the sample, so it
+// sorts the files by their extensions. If all files with an extension are changed, or all are left
+// alone, their number does not matter. Otherwise each of them gets a letter.
+func treatmentOf(names []string, isChanged func(string) bool) string {
+	slices.Sort(names)
+	letters := map[string][]byte{} // by extension
 	for _, name := range names {
-		mark := leftMark
+		mark := byte(leftMark)
 		if isChanged(name) {
 			mark = changedMark
 		}
-		if !strings.HasSuffix(letters, mark) && len(letters) < maxTreatment {
-			letters += mark
-		}
+		letters[path.Ext(name)] = append(letters[path.Ext(name)], mark)
 	}
-	return letters
+	var words []string
+	for _, extension := range slices.Sorted(maps.Keys(letters)) {
+		word := letters[extension]
+		if bytes.Count(word, word[:1]) == len(word) {
+			word = word[:1]
+		}
+		words = append(words, string(word))
+	}
+	return text.Clip(strings.Join(slices.Compact(words), " "), maxTreatment)
 }

@@ -100,7 +100,8 @@ func (b *batcher) explainRun(ctx context.Context, input json.RawMessage, earlier
 		return 0, "", err
 	}
 	last := earlier.find(b.compared(input), msg.Work.Repeat)
-	if reason = cmp.Or(b.noReuseReason, reasonToRun(msg, last, jobs[last.GetJob()])); reason == "" {
+	reason = cmp.Or(b.noReuseReason, reasonToRun(msg, last, jobs[last.GetJob()]))
+	if reason == "" {
 		reason, err = b.compareSettings(ctx, msg, last.Id)
 	}
 	return msg.Work.Repeat, reason, err

@@ -3,6 +3,9 @@ package connect
 import (
 	"context"
 	"os"
+	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -71,16 +74,31 @@ func (c *Connector) IsFollowed() bool {
 	return out != nil && disk.IsLocked(out)
 }
 
-// AwaitFollower is like IsFollowed, for a command that has only just started. It gives the next command
-// of the pipe the time to start too.
-func (c *Connector) AwaitFollower(ctx context.Context) bool {
-	const startTime, pollInterval = time.Second, 5 * time.Millisecond
-	ctx, cancel := context.WithTimeout(ctx, startTime)
-	defer cancel()
-	for IsPipe(c.io.OutFile()) && !c.IsFollowed() && !c.IsUnread() && ctx.Err() == nil {
-		time.Sleep(pollInterval)
+// IsReadBy reports whether standard output is a pipe into a command with the given argument. A shell
+// starts the commands of a pipe one after the other, so IsReadBy waits a moment for that command. It
+// needs /proc.
+func (c *Connector) IsReadBy(ctx context.Context, argument string) bool {
+	const startTime, pollInterval = time.Second, 10 * time.Millisecond
+	out := pipeOf(c.io.OutFile())
+	if out == nil {
+		return false
 	}
-	return c.IsFollowed()
+	pipe, _ := out.Stat() // pipeOf has succeeded with it
+	isReader := func(process string) bool {
+		in, err := os.Stat(process + "/fd/0")
+		if err != nil || !os.SameFile(in, pipe) {
+			return false
+		}
+		args, _ := os.ReadFile(process + "/cmdline") // a process that has ended has none
+		return slices.Contains(strings.Split(string(args), "\x00"), argument)
+	}
+	for end := time.Now().Add(startTime); time.Now().Before(end) && ctx.Err() == nil && !c.IsUnread(); time.Sleep(pollInterval) {
+		processes, _ := filepath.Glob("/proc/[0-9]*") // the pattern is valid
+		if slices.ContainsFunc(processes, isReader) {
+			return true
+		}
+	}
+	return false
 }
 
 // IsUnread reports whether standard output is a pipe whose reader has ended.

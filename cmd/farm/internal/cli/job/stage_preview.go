@@ -45,7 +45,7 @@ func (o *jobOptions) takePreview(data []byte) bool {
 
 // isInPreviewPipe reports whether the command is a stage of a pipe that previews a whole pipeline.
 func (a *actions) isInPreviewPipe(ctx context.Context, opts *jobOptions) bool {
-	opts.isFollowed = opts.detach && a.farm.AwaitFollower(ctx)
+	opts.isFollowed = opts.detach && a.farm.IsReadBy(ctx, "--preview")
 	return opts.isFollowed || opts.earlierPreview != nil
 }
 

@@ -96,6 +96,12 @@ func Resume(n int) (int, error) {
 	return 0, errors.New("again")
 }
 
+func Label(n int, unit string, factor int) string { return fmt.Sprint(n*factor, unit) }
+
+func List(all []int) []int { return all }
+
+func Field(row struct{ N int }) int { return row.N }
+
 // Files
 
 // Read returns the files of the folder with their contents, and the ID of the process.
@@ -111,3 +117,5 @@ func Read() (files map[string]string, err error) {
 
 // Copy creates a file for its argument.
 func Copy(text string) error { return os.WriteFile("copy-"+text, []byte(text), 0o666) }
+
+func Save(text string) error { return os.WriteFile(os.Getenv("HOME")+"/saved-"+text, []byte(text), 0o666) }
