@@ -84,3 +84,18 @@ func TestReuseAfterAJobFollowsItsRuns(t *testing.T) {
 	s.end("a.0", succeeded)
 	s.stage(s.alice, "b3", "", after("a"), nil)
 }
+
+func TestRetryOfOneTaskStrandsTheNextStage(t *testing.T) {
+	s := newReuseScene(t, since.StagedJobs)
+	s.stage(s.alice, "a", "", nil, nil)
+	s.stage(s.alice, "b", "", fromEach("a"), nil)
+	s.end("a.0", record.Complete{Status: record.Permanent})
+	if stages := s.state.Pipelines.Stranded(); len(stages) != 0 || !s.state.Task("b.0").WasSkipped() {
+		t.Fatalf("%d stages are stranded while the failure lasts, and b.0 is %v", len(stages), s.state.Task("b.0").State)
+	}
+	s.want(record.OK, s.alice, &record.Retry{ID: "a.0"})
+	s.end("a.0", succeeded)
+	if stages := s.state.Pipelines.Stranded(); len(stages) != 1 || stages[0].ID != "b" {
+		t.Errorf("the stranded stages are %v, want b", stages)
+	}
+}

@@ -73,6 +73,7 @@ type PipelineQueries interface {
 	FurtherOf(fold *record.Task) active.Further
 	OwnProducts(job *record.Job, wanted record.Span) iter.Seq[record.Product]
 	Of(job *record.Job, limit int, sees func(*record.Job) bool) []active.PipelineJob
+	Stranded() []*record.Job
 	ToRetry(job *record.Job, sees func(*record.Job) bool) []active.PipelineJob
 }
 

@@ -69,6 +69,9 @@ type Facts struct {
 	Expiry   map[string]int64
 	Callers  []Caller
 	IdleJobs []IdleJob
+	// StrandedStages has the IDs of the stages that lack only a retry: they have skipped inputs
+	// whose earlier jobs have succeeded since.
+	StrandedStages []string
 	// ExpiredFailures has the failed tasks that their own retention period has removed early, by
 	// queue.
 	ExpiredFailures map[string]ExpiredFailures
@@ -109,6 +112,7 @@ func Find(facts Facts) []*api.Problem {
 	f.silentWorkers()
 	f.quarantinedWorkers()
 	f.idleJobs()
+	f.strandedStages()
 	f.stalledJobs()
 	f.loops()
 	f.heldSlots()

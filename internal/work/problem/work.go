@@ -123,6 +123,12 @@ func (f *finder) idleJobs() {
 	}
 }
 
+func (f *finder) strandedStages() {
+	for _, id := range f.StrandedStages {
+		f.add(Job, id, remedy{"To finish the pipeline", "farm job retry " + id}, "job %s has skipped inputs whose earlier jobs have succeeded since", id)
+	}
+}
+
 // stalledJobs adds a problem for each job that waits only for an old straggler. It leaves out the
 // values of inputs, because the node also logs these messages.
 func (f *finder) stalledJobs() {

@@ -45,6 +45,11 @@ func (s *Service) addProblems(status *api.Status, by string, limited *record.Tok
 		facts.ExpiredFailures = expiredFailures(state.ExpiredFailures(s.indexTime()), limited)
 		logTime := facts.Now - state.Shift // facts.Now is calendar time
 		facts.IdleJobs = s.Problems.IdleJobs(state, limited, logTime)
+		for _, stage := range state.Pipelines.Stranded() {
+			if limited == nil || limited.SeesJob(stage.By) {
+				facts.StrandedStages = append(facts.StrandedStages, stage.ID)
+			}
+		}
 		facts.SlotOccupants = slotOccupants(state, limited, logTime)
 		facts.Shortages = shortages(state, limited, attached)
 		facts.Reads = s.dispatch.Reads.Problems(state, limited, time.Now())

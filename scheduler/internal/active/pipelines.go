@@ -2,6 +2,7 @@ package active
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 
@@ -190,6 +191,39 @@ func (p *Pipelines) RemovalAllowed(job *record.Job) record.Result {
 	return record.Refuse(record.Conflict, `job %s needs job %s for a retry: "farm job remove %[1]s" must come first`, later, job.ID)
 }
 
+// Stranded returns the stages that have skipped inputs although all their earlier jobs have
+// succeeded by now, in the order of their IDs. That is left when a client retries single tasks of
+// an earlier job. No task counts as failed then, but only a retry completes the pipeline.
+func (p *Pipelines) Stranded() []*record.Job {
+	stages := map[string]*record.Job{}
+	isMissing := func(ref record.EarlierJob) bool {
+		earlier := p.earlierJob(ref)
+		return earlier == nil || !earlier.HasSucceeded()
+	}
+	for id := range p.holds {
+		earlier := p.jobs.Find(id)
+		if !earlier.HasSucceeded() {
+			continue
+		}
+		for _, link := range p.linksFrom(earlier) {
+			if !link.holds || p.jobs.open[link.later] != nil {
+				continue
+			}
+			later := p.jobs.Find(link.later)
+			if later.Stage.Skipped > 0 && !isCancelledByUser(later) && !slices.ContainsFunc(later.EarlierJobs(), isMissing) {
+				stages[later.ID] = later
+			}
+		}
+	}
+	return slices.SortedFunc(maps.Values(stages), func(a, b *record.Job) int { return cmp.Compare(a.ID, b.ID) })
+}
+
+// isCancelledByUser is false for a job that the farm itself has cancelled, because it has reached
+// its limit of failures or its fold cannot begin.
+func isCancelledByUser(job *record.Job) bool {
+	return job.Cancelled && !job.Stop.Reached && job.Begin != record.BeginFailed
+}
+
 // linksFrom returns the links to the stages that name a job.
 func (p *Pipelines) linksFrom(job *record.Job) (links []jobLink) {
 	p.rec.Scan(linkPrefix+job.ID+"/", "", func(_ string, b []byte) bool {
@@ -351,10 +385,7 @@ func (w *walk) mayJoinRetry(job *record.Job) bool {
 			return false
 		}
 		checked[candidate.ID] = true
-		// The farm itself cancels a job that reaches its limit of failures, or whose fold cannot
-		// begin.
-		cancelledByUser := candidate.Cancelled && !candidate.Stop.Reached && candidate.Begin != record.BeginFailed
-		return cancelledByUser || slices.ContainsFunc(candidate.EarlierJobs(), func(ref record.EarlierJob) bool { return needsCancelledJob(w.earlierJob(ref)) })
+		return isCancelledByUser(candidate) || slices.ContainsFunc(candidate.EarlierJobs(), func(ref record.EarlierJob) bool { return needsCancelledJob(w.earlierJob(ref)) })
 	}
 	return !needsCancelledJob(job)
 }

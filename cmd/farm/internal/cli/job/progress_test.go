@@ -56,14 +56,14 @@ func TestStageLines(t *testing.T) {
 		"analyse [============                  ] 40/100  1 skipped  waits for job clean",
 		"plot    [===                           ] 10/100  waits for job clean",
 	}
-	if got := stageLines(earlier, "plot", last); !slices.Equal(got, want) {
+	if got := stageLines(earlier, &tasks.Job{ID: "plot"}, last); !slices.Equal(got, want) {
 		t.Errorf("got\n%s", strings.Join(got, "\n"))
 	}
 	if left := earlier[1].Remaining(); left != 0 {
 		t.Errorf("a stage that waits for an earlier job promises %v", left)
 	}
 	long := append(slices.Repeat([]*tasks.Job{{ID: "done", State: "succeeded"}}, 30), earlier...)
-	if got := stageLines(long, "plot", last); len(got) != maxStageLines+2 || !slices.Equal(got[len(got)-3:], want) {
+	if got := stageLines(long, &tasks.Job{ID: "plot"}, last); len(got) != maxStageLines+2 || !slices.Equal(got[len(got)-3:], want) {
 		t.Errorf("a long pipeline has the lines\n%s", strings.Join(got, "\n"))
 	}
 }
