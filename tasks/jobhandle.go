@@ -11,6 +11,7 @@ import (
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job"
 	"farm/tasks/internal/job/record"
+	"farm/tasks/internal/job/send"
 )
 
 // JobHandle names a job, and reads, cancels or retries it. Any number of handles can
@@ -32,7 +33,11 @@ func (h *JobHandle) Get(ctx context.Context) (*Job, error) {
 // waits for a job to be sealed. If the context ends before that, the error says so and matches
 // ErrIncomplete.
 func (h *JobHandle) Wait(ctx context.Context) (*Job, error) {
-	return jobOrError(h.c.farm.WaitJob(ctx, h.ID))
+	job, err := h.c.farm.WaitJob(ctx, h.ID)
+	if err == nil {
+		send.NoteOutputs(ctx, h.c.farm, job)
+	}
+	return jobOrError(job, err)
 }
 
 // watchJobEvery is the interval at which JobHandle.Watch asks for the job.

@@ -256,7 +256,7 @@ func TestJobsOnARealFarm(t *testing.T) {
 		sum += i * i
 	}
 	r := run(in.String(), "map", "--call", "Square", "--fold", "sums:Add", "--id", "first", "--detach", "squares.go")
-	if r.code != 0 || r.out != "first\n" || !strings.Contains(r.err, "600 inputs in ") || !strings.Contains(r.err, "\"farm job wait first\"") {
+	if r.code != 0 || r.out != "first\n" || !strings.Contains(r.err, "job first with 600 inputs") {
 		t.Fatalf("%+v", r)
 	}
 	if err := farm.Kill(1); err != nil {

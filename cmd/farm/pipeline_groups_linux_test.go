@@ -151,8 +151,8 @@ touch b.1
 touch a.1
 touch b.2
 # stage 2: cat, 2 inputs
-cat * >b
-cat * >a
+cat * >'b'
+cat * >'a'
 # stage 3: Fit, 4 inputs
 {"sample":"b","k":1}
 {"sample":"b","k":2}

@@ -227,7 +227,7 @@ func (f commandFarm) testRefusedStages(t *testing.T) {
 			t.Errorf("%s prints %q", script, r.out)
 		}
 	}
-	f.shell(t, "farm run --from tidy -- cat && farm run --here --from messy -- echo here && farm run --after messy -- echo after").prints(t, "tidy\nhere\nafter\n")
+	f.shell(t, "farm run --from tidy -- cat && farm run --here --from tidy -- echo here && farm run --after tidy -- echo after").prints(t, "tidy\nhere\nafter\n")
 }
 
 func (f commandFarm) testRetryOfPipeline(t *testing.T) {

@@ -3107,6 +3107,7 @@ type Submit struct {
 	Members []*Members `protobuf:"bytes,2540,rep,name=members,proto3" json:"members,omitempty"`
 	// With reuse: a result from the cache counts only if its job has begun at this time or later.
 	CachedSince   int64 `protobuf:"varint,2541,opt,name=cached_since,json=cachedSince,proto3" json:"cached_since,omitempty"`
+	ReuseSince    int64 `protobuf:"varint,2542,opt,name=reuse_since,json=reuseSince,proto3" json:"reuse_since,omitempty"` // the same for any result
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3438,6 +3439,13 @@ func (x *Submit) GetMembers() []*Members {
 func (x *Submit) GetCachedSince() int64 {
 	if x != nil {
 		return x.CachedSince
+	}
+	return 0
+}
+
+func (x *Submit) GetReuseSince() int64 {
+	if x != nil {
+		return x.ReuseSince
 	}
 	return 0
 }
@@ -9148,8 +9156,8 @@ type Outcome struct {
 	StderrEnd      []byte        `protobuf:"bytes,801,opt,name=stderr_end,json=stderrEnd,proto3" json:"stderr_end,omitempty"`
 	DiscardedFiles uint64        `protobuf:"varint,802,opt,name=discarded_files,json=discardedFiles,proto3" json:"discarded_files,omitempty"` // number of the files of which discarded names one; 0 if it is unknown
 	Permanent      bool          `protobuf:"varint,2521,opt,name=permanent,proto3" json:"permanent,omitempty"`                                // the attempt has ended as PERMANENT. The leader sets it
-	// For each feed of a stage: which of its files the run has changed. Runs that have treated their files alike have the same
-	// text. It is empty if the feed has no files, and "?" if the run itself has not treated the files of all products alike.
+	// How the run of a stage has treated its received files. Each word names a kind of file and a feed, and its last letter tells
+	// whether such files are changed. Two words that differ only in that letter show that the treatment depends on the input.
 	Treatment     []string    `protobuf:"bytes,2540,rep,name=treatment,proto3" json:"treatment,omitempty"`
 	ChangedFile   string      `protobuf:"bytes,2541,opt,name=changed_file,json=changedFile,proto3" json:"changed_file,omitempty"` // with treatment: a received file that the run has changed or removed
 	LostLink      string      `protobuf:"bytes,2542,opt,name=lost_link,json=lostLink,proto3" json:"lost_link,omitempty"`          // a created link that leads to no file in the folder, and is therefore not among the kept files
@@ -22548,7 +22556,7 @@ const file_farm_proto_rawDesc = "" +
 	"unfollowed\x18\x04 \x01(\tR\n" +
 	"unfollowed\x12&\n" +
 	"\x0echanged_common\x18\x94\n" +
-	" \x01(\tR\rchangedCommon\"\xa6\n" +
+	" \x01(\tR\rchangedCommon\"\xc8\n" +
 	"\n" +
 	"\x06Submit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
@@ -22598,7 +22606,9 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"no_receipt\x18\x8f\x12 \x01(\bR\tnoReceipt\x12+\n" +
 	"\amembers\x18\xec\x13 \x03(\v2\x10.farm.v1.MembersR\amembers\x12\"\n" +
-	"\fcached_since\x18\xed\x13 \x01(\x03R\vcachedSince\x1a<\n" +
+	"\fcached_since\x18\xed\x13 \x01(\x03R\vcachedSince\x12 \n" +
+	"\vreuse_since\x18\xee\x13 \x01(\x03R\n" +
+	"reuseSince\x1a<\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"5\n" +

@@ -81,6 +81,9 @@ func fingerprintOf(s *scheduler.State, cmd *record.Submit, req *api.Submit) (*re
 	if req.CachedSince > 0 && s.Level >= since.CachedResults {
 		fingerprint.Terms.CachedSince = req.CachedSince - s.Shift // from the calendar to log time
 	}
+	if req.ReuseSince > 0 && s.Level >= since.CachedResults {
+		fingerprint.Terms.Since = req.ReuseSince - s.Shift
+	}
 	encodedWork, err := proto.MarshalOptions{Deterministic: true}.Marshal(forSum)
 	if err != nil {
 		return nil, err
@@ -111,12 +114,17 @@ func comparedSpec(spec *api.JobSpec, kind *kinds.Kind) *api.JobSpec {
 	switch {
 	case spec.Here != nil:
 		return &api.JobSpec{Here: &api.Here{Folder: spec.Here.Folder, Host: spec.Here.Host}}
-	case kind.Name == kinds.Command && !spec.PassFiles:
+	case kind.Name == kinds.Command && !spec.PassFiles && !spec.DiscardsFiles():
 		return nil
-	case spec.FoldCall != "": // a program encodes its result in the same way for all folds
-		return &api.JobSpec{Call: spec.Call, Strict: spec.Strict, FoldCall: "any", PassFiles: spec.PassFiles}
 	}
-	return &api.JobSpec{Call: spec.Call, Strict: spec.Strict, PassFiles: spec.PassFiles}
+	compared := &api.JobSpec{Call: spec.Call, Strict: spec.Strict, PassFiles: spec.PassFiles}
+	if spec.FoldCall != "" { // a program encodes its result in the same way for all folds
+		compared.FoldCall = "any"
+	}
+	if spec.DiscardsFiles() { // later stages would otherwise get the files of the reused results
+		compared.Leftovers = spec.Leftovers
+	}
+	return compared
 }
 
 func reuseTerms(req *api.Submit) record.ReuseTerms {

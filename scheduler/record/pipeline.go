@@ -58,7 +58,7 @@ func (s *JobStage) append(b []byte) []byte {
 	b = append(wire.AppendString(b, s.Cause), byte(s.Digest.State))
 	b = wire.AppendUint(wire.AppendUint(b, uint64(s.Digest.Job)), s.Digest.Position)
 	b = wire.AppendBytes(b, s.Digest.Sum[:])
-	if s.Shape != Paired || len(s.Treatment.byFeed) > 0 {
+	if s.Shape != Paired || len(s.Treatment.words) > 0 {
 		b = s.Treatment.append(append(b, byte(s.Shape)))
 	}
 	return b

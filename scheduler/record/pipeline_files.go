@@ -2,9 +2,11 @@ package record
 
 import (
 	"cmp"
+	"slices"
 
 	"farm/internal/base/wire"
 	"farm/internal/chunk"
+	"farm/internal/work/mapjob"
 	"farm/scheduler/internal/outcome"
 )
 
@@ -65,37 +67,32 @@ func (t *Task) ProductFiles() (bundles []*chunk.Manifest) {
 
 // Treatment is how the successful runs of a stage have treated their received files.
 type Treatment struct {
-	byFeed      []string // as in api.Outcome.Treatment
+	words       []string // as in api.Outcome.Treatment
 	ChangedFile string   // a received file that some run has changed
 	IsUneven    bool     // the runs differ
 }
 
-// unevenTreatment is the treatment of a run that has not treated the files of all its products alike.
-const unevenTreatment = "?"
-
-// maxTreatmentBytes limits each text that a job takes from an outcome.
-const maxTreatmentBytes = 200
-
 // Add includes the outcome of a successful run.
 func (t *Treatment) Add(encodedOutcome []byte) {
-	clip := func(text string) string { return text[:min(len(text), maxTreatmentBytes)] }
-	byFeed, changedFile := outcome.ReadTreatment(encodedOutcome)
+	clip := func(text string) string { return text[:min(len(text), mapjob.MaxTreatmentBytes)] }
+	subjectOf := func(word string) string { return word[:max(len(word)-1, 0)] }
+	words, changedFile := outcome.ReadTreatment(encodedOutcome)
 	t.ChangedFile = cmp.Or(t.ChangedFile, clip(changedFile))
-	for i, text := range byFeed[:min(len(byFeed), MaxEarlierJobs)] {
-		if i == len(t.byFeed) {
-			t.byFeed = append(t.byFeed, "")
-		}
-		t.byFeed[i] = cmp.Or(t.byFeed[i], clip(text))
-		if text == unevenTreatment || (text != "" && clip(text) != t.byFeed[i]) {
-			t.IsUneven = true
+	for _, word := range words[:min(len(words), mapjob.MaxTreatmentWords)] {
+		word = clip(word)
+		switch i := slices.IndexFunc(t.words, func(known string) bool { return subjectOf(known) == subjectOf(word) }); {
+		case i >= 0:
+			t.IsUneven = t.IsUneven || t.words[i] != word
+		case len(t.words) < mapjob.MaxTreatmentWords:
+			t.words = append(t.words, word)
 		}
 	}
 }
 
 func (t *Treatment) append(b []byte) []byte {
-	return wire.AppendBool(wire.AppendString(AppendStrings(b, t.byFeed), t.ChangedFile), t.IsUneven)
+	return wire.AppendBool(wire.AppendString(AppendStrings(b, t.words), t.ChangedFile), t.IsUneven)
 }
 
 func readTreatment(r *wire.Reader) Treatment {
-	return Treatment{byFeed: ReadStrings(r), ChangedFile: r.String(), IsUneven: r.Bool()}
+	return Treatment{words: ReadStrings(r), ChangedFile: r.String(), IsUneven: r.Bool()}
 }

@@ -57,6 +57,8 @@ type ReuseTerms struct {
 	Job string
 	// CachedSince is the log time from which the job of a cached result must have begun.
 	CachedSince int64
+	// Since is the same for any result.
+	Since int64
 }
 
 // Key returns the hash under which active.ReusableTasks lists a task with this fingerprint.
@@ -176,7 +178,7 @@ func (t *Task) Reusable() bool { return t.State == Succeeded && t.Options.Finger
 func (t *Task) Satisfies(wanted *WorkFingerprint, level uint64) bool {
 	offered := t.Options.Fingerprint
 	sameFiles := offered.Declared == wanted.Declared && offered.Terms.Named == wanted.Terms.Named
-	rightJob := wanted.Terms.Job == "" || wanted.Terms.Job == t.Job
+	rightJob := (wanted.Terms.Job == "" || wanted.Terms.Job == t.Job) && t.Submitted >= wanted.Terms.Since
 	lacksNoFiles := t.OutputFiles() != nil || offered.Discarded == DiscardedFiles{}
 	keepsEnough := offered.KeepsFiles || !wanted.KeepsFiles || (lacksNoFiles && level >= since.DefaultFiles)
 	suitsFold := offered.ForFold || !wanted.ForFold || t.LargeResult == nil
@@ -272,8 +274,8 @@ func (r *ReuseTerms) append(b []byte) []byte {
 	b = wire.AppendBytes(b, r.Named[:])
 	b = wire.AppendUint(b, r.Repeat)
 	b = wire.AppendString(b, r.Job)
-	if r.CachedSince != 0 {
-		b = wire.AppendInt(b, r.CachedSince)
+	if r.CachedSince != 0 || r.Since != 0 {
+		b = wire.AppendInt(wire.AppendInt(b, r.CachedSince), r.Since)
 	}
 	return b
 }
@@ -282,7 +284,7 @@ func readReuseTerms(r *wire.Reader) (terms ReuseTerms) {
 	copy(terms.Named[:], r.Bytes())
 	terms.Repeat, terms.Job = r.Uint(), r.String()
 	if hasMore(r) {
-		terms.CachedSince = r.Int()
+		terms.CachedSince, terms.Since = r.Int(), r.Int()
 	}
 	return terms
 }

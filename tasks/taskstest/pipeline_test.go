@@ -56,7 +56,7 @@ func TestRefusedStagesLeaveNoJob(t *testing.T) {
 		text   string
 	}{
 		{tasks.Map{}, false, tasks.ErrInvalid, "neither inputs nor earlier jobs"},
-		{tasks.Map{From: []string{a}}, true, tasks.ErrInvalid, "pass nil"},
+		{tasks.Map{From: []string{a}}, true, tasks.ErrInvalid, "each must be an object"},
 		{tasks.Map{FromAll: []string{a}}, true, tasks.ErrInvalid, "no inputs of its own"},
 		{tasks.Map{From: []string{a, swapped}}, false, tasks.ErrInvalid, "input 0 is 1 in job a, but 2 in job swapped"},
 		{tasks.Map{From: []string{a, short}}, false, tasks.ErrInvalid, "job a has 2 inputs"},

@@ -86,7 +86,7 @@ func (t *templates) runsLikePart(subtask *api.Submit) bool {
 func hasOptions(subtask *api.Submit) bool {
 	// The bitwise OR of numbers is 0 only if all of them are 0.
 	times := subtask.Timeout | subtask.Delay | subtask.Linger | subtask.Backoff | subtask.BackoffMax |
-		subtask.Deadline | subtask.Within | subtask.At | subtask.Keep | subtask.Duration | subtask.CachedSince
+		subtask.Deadline | subtask.Within | subtask.At | subtask.Keep | subtask.Duration | subtask.CachedSince | subtask.ReuseSince
 	numbers := subtask.RoomWait | subtask.RoomWaited | subtask.Memory | int64(subtask.Retries|subtask.Cpus) | int64(subtask.Priority|subtask.FailAfterLosses)
 	texts := len(subtask.Job) + len(subtask.Queue) + len(subtask.Key) + len(subtask.AfterWhen) +
 		len(subtask.Trace) + len(subtask.ReuseJob) + len(subtask.Follows) + len(subtask.Step)

@@ -243,16 +243,18 @@ func (v *Visit) isUnnamedOutput(e *entry) bool {
 	return !e.getsClientOutput() && slices.Contains(e.Owners, v.record.Command) && !slices.Contains(e.Followers, v.record.Command)
 }
 
-// findRemovedOutput returns an unnamed output that the user has removed since the last complete job of
-// the command, or "". Of several such files, it returns the first by name. The ledger cannot tell which
-// stage of a pipeline has written a file, so the outputs of all stages count.
-func (v *Visit) findRemovedOutput() (first string) {
-	var since int64
-	for _, r := range v.ledger.Visits {
-		if r.Command == v.record.Command && !r.Open {
-			since = r.Checked
-		}
+// findRemovedOutput looks for the unnamed output that the user has removed last, and that is still
+// missing. Any result from before that removal can lack it. So it returns the time from which results
+// count: the start of the command's first job after the removal. If there is no such job, it returns the
+// name of the output instead. The ledger cannot tell which stage of a pipeline has written a file, so the
+// outputs of all stages count.
+func (v *Visit) findRemovedOutput() (output string, since int64) {
+	isOwn := func(r visitRecord) bool { return r.Command == v.record.Command }
+	first := slices.IndexFunc(v.ledger.Visits, isOwn)
+	if first < 0 {
+		return "", 0
 	}
+	removedAt := v.ledger.Visits[first].Start
 	stages := v.pipeline().all
 	stages[v.record.Command] = true
 	isStage := func(c commandID) bool { return stages[c] }
@@ -260,13 +262,29 @@ func (v *Visit) findRemovedOutput() (first string) {
 		return slices.ContainsFunc(slices.Collect(maps.Keys(stages)), func(c commandID) bool { return v.ledger.Steps[c].Named.has(name) })
 	}
 	for name, e := range v.ledger.Files {
-		isRemoved := since > 0 && !e.exists() && e.changedByUser() && e.Changed > since
+		isRemoved := !e.exists() && e.changedByUser() && e.Changed >= removedAt
 		isOutput := !e.Handmade && !e.getsClientOutput() && slices.ContainsFunc(e.Owners, isStage)
 		if isRemoved && isOutput && !slices.ContainsFunc(e.Followers, isStage) && !isNamed(name) && !v.ignored.match(name) {
-			first = min(name, cmp.Or(first, name))
+			if e.Changed > removedAt || output == "" || name < output {
+				output, removedAt = name, e.Changed
+			}
 		}
 	}
-	return first
+	for _, r := range v.ledger.Visits {
+		if output != "" && isOwn(r) && r.Start >= removedAt {
+			return "", r.Created
+		}
+	}
+	return output, 0
+}
+
+// ReuseSince returns the time from which the jobs of this command have results that no removed output
+// has made invalid. It is 0 if all results count.
+func (v *Visit) ReuseSince() int64 {
+	if v == nil {
+		return 0
+	}
+	return v.reuseSince
 }
 
 // overlap describes the files whose last writer is one job with another command.

@@ -76,7 +76,8 @@ type Visit struct {
 	printed       pathSet // files that get the results or messages of the client
 	logs          pathSet // those that get the messages
 
-	removedOutput string // the result of findRemovedOutput
+	removedOutput string // the results of findRemovedOutput
+	reuseSince    int64
 
 	earlierStages, laterStages map[commandID]bool // nil until Changes needs them
 }
@@ -127,7 +128,7 @@ func Arrive(ctx context.Context, job Job, findJob func(id string) *api.Job) *Vis
 	v.refreshOpenJobs(findJob)
 	v.update(look, now)
 	if job.Here {
-		v.removedOutput = v.findRemovedOutput()
+		v.removedOutput, v.reuseSince = v.findRemovedOutput()
 	}
 	v.ledger.write()
 	return v

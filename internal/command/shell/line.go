@@ -87,42 +87,39 @@ func assigns(code, name string) bool {
 // in ${MODE:-fast}.
 func (l Line) Exported() []string {
 	args := l.argsAsWritten()
-	mayRead := func(arg string) bool { return strings.Contains(arg, "$") || strings.Contains(arg, "((") }
-	names := neededByFiles(args)
-	if slices.ContainsFunc(args, mayRead) && slices.ContainsFunc(args, l.namesExported) { // this saves most parsing
-		names = append(names, neededBy(args)...)
+	inLine, direct := useIn(args), &variableUse{}
+	(&scope{use: direct, set: map[string]bool{}}).noteScriptFile(args)
+	names := slices.Clone(inLine.needed)
+	for _, run := range slices.Concat(inLine.files, direct.files) {
+		names = append(names, run.needed()...)
 	}
 	names = slices.DeleteFunc(names, func(name string) bool { return !l.isExported(name) })
 	slices.Sort(names)
 	return slices.Compact(names)
 }
 
-// needs has the variables that some arguments need.
-type needs struct{ args, names []string }
+// knownUse has the use of variables in some arguments.
+type knownUse struct {
+	args []string
+	use  *variableUse
+}
 
-// lastNeeded saves parsing, because the inputs of a job usually differ only in the arguments after
+// lastUse saves parsing, because the inputs of a job usually differ only in the arguments after
 // their script.
-var lastNeeded atomic.Pointer[needs]
+var lastUse atomic.Pointer[knownUse]
 
-// neededBy returns the variables that the scripts among some arguments can only get from their
-// environment. The caller can change the result.
-func neededBy(args []string) []string {
+// useIn is variablesOf with a cache. The caller must not change the result.
+func useIn(args []string) *variableUse {
 	end := 0 // of the arguments up to the last script
 	for _, inner := range innerScripts(args) {
 		end = max(end, inner.script+1)
 	}
-	last := lastNeeded.Load()
+	last := lastUse.Load()
 	if last == nil || !slices.Equal(last.args, args[:end]) {
-		last = &needs{args: slices.Clone(args[:end]), names: variablesOf(args[:end]).needed}
-		lastNeeded.Store(last)
+		last = &knownUse{args: slices.Clone(args[:end]), use: variablesOf(args[:end])}
+		lastUse.Store(last)
 	}
-	return slices.Clone(last.names)
-}
-
-// namesExported reports whether any word of an argument is the name of an exported variable.
-func (l Line) namesExported(arg string) bool {
-	words := strings.FieldsFunc(arg, func(r rune) bool { return !isInName(r) })
-	return slices.ContainsFunc(words, l.isExported)
+	return last.use
 }
 
 // isExported reports whether this process has a variable that the command would lack.

@@ -1,6 +1,7 @@
 package shell
 
 import (
+	"maps"
 	"os"
 	"path"
 	"regexp"
@@ -28,21 +29,49 @@ var knownScripts atomic.Pointer[[]scriptFile]
 // shellLine matches the first line of a shell script.
 var shellLine = regexp.MustCompile(`^#!\s*(\S*/env\s+|\S*/)(ba|da)?sh\b`)
 
-// neededByFiles returns the variables that the user's shell scripts on a command line can only get from
-// their environment. Such a script is a program with a relative path, or the argument of sh or bash.
-func neededByFiles(args []string) (names []string) {
-	isSeparator := func(r rune) bool { return strings.ContainsRune(" \t\n;&|()<>", r) }
-	line := strings.Join(args, " ")
-	previous := ""
-	for word := range strings.FieldsFuncSeq(line, isSeparator) {
-		followsShell := previous == "sh" || previous == "bash"
-		if (followsShell && !strings.HasPrefix(word, "-")) || (strings.Contains(word, "/") && !path.IsAbs(word)) {
-			names = append(names, neededByFile(word, followsShell)...)
-		}
-		previous = path.Base(word)
+// scriptRun is a command that runs a file, which can be a shell script of the user.
+type scriptRun struct {
+	name       string
+	isForShell bool            // it is the argument of sh or bash
+	set        map[string]bool // the variables that the command line has set for it
+}
+
+// noteScriptFile records the file that a command runs. A program in PATH is no script of the user.
+func (s *scope) noteScriptFile(args []string) {
+	program := programIn(args)
+	if program < 0 || s.hasUnseenCode {
+		return
 	}
-	// The line can set a variable for its script, as in "RATE=3 ./grow".
-	return slices.DeleteFunc(names, func(name string) bool { return strings.Contains(line, name+"=") })
+	run := scriptRun{name: args[program], set: maps.Clone(s.set)}
+	if base := path.Base(run.name); base == "sh" || base == "bash" {
+		letters, next := shellOptions(args, program+1)
+		if strings.ContainsAny(letters, "cil") || next >= len(args) {
+			return
+		}
+		run.name, run.isForShell = args[next], true
+	} else if !strings.Contains(run.name, "/") {
+		return
+	}
+	if !path.IsAbs(run.name) {
+		run.name = path.Join(s.folder, run.name)
+	}
+	for _, arg := range args[:program] {
+		if name, _, ok := strings.Cut(arg, "="); ok { // as in "env RATE=3 ./grow"
+			run.set[name] = true
+		}
+	}
+	s.use.files = append(s.use.files, run)
+}
+
+// needed returns the variables that the script can only get from the environment of the command line.
+// A script with an absolute path counts only in the current folder, because others belong to the system.
+func (r scriptRun) needed() []string {
+	if path.IsAbs(r.name) {
+		if folder, err := os.Getwd(); err != nil || !strings.HasPrefix(r.name, folder+"/") {
+			return nil
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(neededByFile(r.name, r.isForShell)), func(name string) bool { return r.set[name] })
 }
 
 // neededByFile returns the variables that a file needs if it is a shell script. Unless a shell is known

@@ -2,6 +2,7 @@ package shell
 
 import (
 	"maps"
+	"path"
 	"slices"
 	"strings"
 
@@ -22,6 +23,7 @@ type variableUse struct {
 	unset  []string        // variables that the script reads without setting them or giving a default
 	needed []string        // unset variables that can only come from the environment of the command
 	known  map[string]bool // variables that any of the scripts sets or gives a default
+	files  []scriptRun
 }
 
 // variablesOf returns the use of variables in the scripts among some arguments.
@@ -36,6 +38,7 @@ type scope struct {
 	use           *variableUse
 	set           map[string]bool         // the variables that have a value at this point
 	hasUnseenCode bool                    // code that farm cannot see may have set any variable
+	folder        string                  // where cd has led, from the folder of the command line
 	functions     map[string]*syntax.Stmt // those that the script has not called yet
 }
 
@@ -43,7 +46,7 @@ type scope struct {
 func (s *scope) followInnerScripts(args []string) {
 	for _, script := range innerScripts(args) {
 		hasUnknownStarter := programIn(args) != script.shell // such as docker or conda run
-		inner := &scope{use: s.use, set: maps.Clone(s.set), hasUnseenCode: s.hasUnseenCode || script.readsProfile || hasUnknownStarter}
+		inner := &scope{use: s.use, set: maps.Clone(s.set), folder: s.folder, hasUnseenCode: s.hasUnseenCode || script.readsProfile || hasUnknownStarter}
 		for _, name := range ownVariables {
 			inner.set[name] = true
 		}
@@ -166,7 +169,10 @@ func (s *scope) visitCall(call *syntax.CallExpr) {
 	}
 	args := arguments(call.Args)
 	s.followInnerScripts(args)
+	s.noteScriptFile(args)
 	switch name := builtinOf(call); {
+	case name == "cd":
+		s.folder = path.Join(s.folder, args[len(args)-1])
 	case name == ".", name == "source", name == "eval", name == "module":
 		s.hasUnseenCode = true
 	case slices.Contains(variableSetters, name), name == "printf" && slices.Contains(args, "-v"):

@@ -58,6 +58,12 @@ type Files struct {
 // files that it has created, and one for those that it has passed on.
 const MaxAge = 2 * 16
 
+// Limits of api.Outcome.Treatment: the number of its words, and the size of one.
+const (
+	MaxTreatmentWords = 64
+	MaxTreatmentBytes = 100
+)
+
 // MaxPassedBytes limits the PassedBytes of a task.
 const MaxPassedBytes = 4 << 20
 

@@ -77,16 +77,16 @@ func Read(b []byte) *Outcome {
 }
 
 // ReadTreatment returns the fields Treatment and ChangedFile of an outcome.
-func ReadTreatment(b []byte) (byFeed []string, changedFile string) {
+func ReadTreatment(b []byte) (words []string, changedFile string) {
 	for number, value := range fields(b) {
 		switch number {
 		case outcomeTreatment:
-			byFeed = append(byFeed, string(value.bytes))
+			words = append(words, string(value.bytes))
 		case outcomeChanged:
 			changedFile = string(value.bytes)
 		}
 	}
-	return byFeed, changedFile
+	return words, changedFile
 }
 
 // Result returns the JSON of an input's result in a batch, or nil.

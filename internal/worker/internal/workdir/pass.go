@@ -29,15 +29,6 @@ const (
 	PassAll
 )
 
-// The letters of a treatment, see api.Outcome.Treatment.
-const (
-	changedMark = 'c'
-	leftMark    = 'l'
-	unevenMark  = "?"
-	// maxTreatment is the greatest number of letters.
-	maxTreatment = 64
-)
-
 // reportInherited adds the passed files and the treatment to a report. It must follow list.
 func (c *collector) reportInherited(report *api.Complete, passing Passing) error {
 	bundles := slices.Concat(c.common, c.inherited)
@@ -114,38 +105,29 @@ func (c *collector) addTreatment(outcome *api.Outcome, bundles []inheritedBundle
 			outcome.ChangedFile = text.Clip(text.Valid(b.names[i]), maxExample)
 		}
 	}
+	words := map[string]bool{}
 	for key, list := range names {
-		for len(outcome.Treatment) <= key.feed {
-			outcome.Treatment = append(outcome.Treatment, "")
+		for pattern, mark := range treatmentOf(list, isChanged) {
+			words[fmt.Sprintf("%s %d %c", pattern, key.feed, mark)] = true
 		}
-		treatment, inFeed := treatmentOf(list, isChanged), &outcome.Treatment[key.feed]
-		if *inFeed != "" && *inFeed != treatment {
-			treatment = unevenMark
-		}
-		*inFeed = treatment
 	}
+	outcome.Treatment = slices.Sorted(maps.Keys(words))[:min(len(words), mapjob.MaxTreatmentWords)]
 }
 
-// treatmentOf describes which files of a product are changed. The names contain the sample, so it
-// sorts the files by their extensions. If all files with an extension are changed, or all are left
-// alone, their number does not matter. Otherwise each of them gets a letter.
-func treatmentOf(names []string, isChanged func(string) bool) string {
-	slices.Sort(names)
-	letters := map[string][]byte{} // by extension
+// treatmentOf describes which files of a product are changed. The names contain the sample, so only
+// their extensions can be compared between products. The pattern "*" tells whether any file is changed.
+func treatmentOf(names []string, isChanged func(string) bool) map[string]rune {
+	const changed, left, mixed = 'c', 'l', 'm'
+	marks := map[string]rune{"*": left}
 	for _, name := range names {
-		mark := byte(leftMark)
+		pattern, mark := "*/"+text.Clip(text.Valid(path.Ext(name)), mapjob.MaxTreatmentBytes/2), left
 		if isChanged(name) {
-			mark = changedMark
+			marks["*"], mark = changed, changed
 		}
-		letters[path.Ext(name)] = append(letters[path.Ext(name)], mark)
-	}
-	var words []string
-	for _, extension := range slices.Sorted(maps.Keys(letters)) {
-		word := letters[extension]
-		if bytes.Count(word, word[:1]) == len(word) {
-			word = word[:1]
+		if cmp.Or(marks[pattern], mark) != mark {
+			mark = mixed
 		}
-		words = append(words, string(word))
+		marks[pattern] = mark
 	}
-	return text.Clip(strings.Join(slices.Compact(words), " "), maxTreatment)
+	return marks
 }

@@ -102,11 +102,22 @@ func CheckRetry(ctx context.Context, farm record.Farm, job record.Job) error {
 	return nil
 }
 
+// NoteOutputs looks at the current folder if a job has written into it. The outputs of a detached job
+// are unknown until a client has seen them, and only known outputs are made again after their removal.
+func NoteOutputs(ctx context.Context, farm record.Farm, job record.Job) {
+	if runsInCurrentFolder(job) {
+		named.Arrive(ctx, named.Job{ID: job.Id, Here: true, IsRetry: true}, (&Job{farm: farm}).jobFinder(ctx))
+	}
+}
+
+func runsInCurrentFolder(job record.Job) bool {
+	folder, _ := os.Getwd() // a folder without a path is not that of the job
+	return job.Spec.GetHere() != nil && job.Spec.Here.Folder.GetPath() == folder
+}
+
 // checkOneRetry is CheckRetry for one job. If the retry may run, it records its start in the visit.
 func checkOneRetry(ctx context.Context, farm record.Farm, job record.Job, ignored []string) error {
-	folder, _ := os.Getwd() // a folder without a path is not that of the job
-	isHere := job.Spec.GetHere() != nil && job.Spec.Here.Folder.GetPath() == folder
-	if !isHere || job.Failed == 0 || job.Incomplete != "" {
+	if !runsInCurrentFolder(job) || job.Failed == 0 || job.Incomplete != "" {
 		return nil
 	}
 	j := &Job{farm: farm}

@@ -114,7 +114,7 @@ func (b *batcher) describeForReuse(ctx context.Context, msg *api.Submit) error {
 			b.knownInputs.Add(1)
 		}
 	}
-	msg.CachedSince = b.cachedSince
+	msg.CachedSince, msg.ReuseSince = b.cachedSince, b.visit.ReuseSince()
 	if b.noReuseReason != "" { // no result of an earlier job is valid
 		msg.ReuseJob = b.plan.ID // allows only this job's results, and a job never reuses its own
 	}

@@ -19,7 +19,7 @@ func TestFullTableFollowsKnownInputs(t *testing.T) {
 		isKept bool
 	}{{"7", 0, true}, {"7", 1, true}, {"-1", 0, false}} {
 		task := &api.Task{Job: "new", Order: 2, Inputs: [][]byte{[]byte(c.input)}}
-		earlier.add(task)
+		earlier.add(c.input, task)
 		if got := earlier.find(task.Inputs[0], c.repeat); (got == task) != c.isKept {
 			t.Errorf("%+v: found %v", c, got)
 		}

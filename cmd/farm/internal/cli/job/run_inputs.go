@@ -39,8 +39,8 @@ func (a *actions) chooseInputs(opts *runOptions) error {
 		return nil
 	case !in.namedByFlag && detectsFormat && !command.needsInput():
 		in.runsOnce = true
-		if !in.stdinHasID && !opts.getsProducts {
-			if err := a.refuseIgnoredInput(); err != nil {
+		if !in.stdinHasID {
+			if err := a.refuseIgnoredInput(opts); err != nil {
 				return err
 			}
 		}

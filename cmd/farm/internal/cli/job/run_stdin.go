@@ -23,7 +23,7 @@ import (
 const dataWaitMillis = 100
 
 // refuseIgnoredInput returns an error if standard input has data for a command that would ignore it.
-func (a *actions) refuseIgnoredInput() error {
+func (a *actions) refuseIgnoredInput(opts *runOptions) error {
 	const advice = "add {} or --in - to run it for each line of standard input"
 	file, ok := a.io.In.(*os.File)
 	if !ok {
@@ -36,7 +36,9 @@ func (a *actions) refuseIgnoredInput() error {
 	if !isInherited(info) && hasData(file, info) {
 		return usage.Errorf("run: the command has no placeholder, so it would run once, and ignore the data on standard input; %s, or </dev/null to run it once", advice)
 	}
-	a.io.Message("the command has no placeholder, so it runs once; %s", advice)
+	if !opts.getsProducts { // a total runs once, as its user expects
+		a.io.Message("the command has no placeholder, so it runs once; %s", advice)
+	}
 	return nil
 }
 

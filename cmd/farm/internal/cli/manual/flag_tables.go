@@ -21,7 +21,7 @@ var flagGroups = []struct{ commands, title, flags string }{
 	{"cron add", "Schedule", "tz catch-up replace"},
 	{allWork, "What to run", "c call handler ns here shell bash env engine tags arch"},
 	{allWork, "Inputs", "in grid files attach file arg json-input preview"},
-	{jobs, "Earlier jobs", "from from-all after"},
+	{jobs, "Earlier jobs", "from group-by from-all after pass-files"},
 	{"set, scatter", "Inputs", "in strict preview"},
 	{allWork + ", job results", "Outputs", "out with-inputs raw-csv tag stderr out-dir overwrite keep-files keep-failed-files keep json o"},
 	{"map", "Folds", "fold fold-any-order continue"},
