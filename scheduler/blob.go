@@ -8,6 +8,7 @@ import (
 	"farm/scheduler/internal/blobs"
 	"farm/scheduler/internal/loops"
 	"farm/scheduler/internal/namespaces"
+	"farm/scheduler/internal/retention"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
 )
@@ -60,7 +61,7 @@ const userRecordsPerCall = 256
 
 // userPrefixes begin the keys of the records that can refer to chunks, in ascending order.
 var userPrefixes = []string{
-	loops.HistoryFilesPrefix, record.ReaderCopyPrefix, loops.StagedPrefix, record.SavedPrefix,
+	retention.CachedPrefix, loops.HistoryFilesPrefix, record.ReaderCopyPrefix, loops.StagedPrefix, record.SavedPrefix,
 	finishedJobPrefix, itemPrefix, openJobPrefix, liveTaskPrefix, finishedTaskPrefix, undoPrefix,
 }
 
@@ -104,6 +105,9 @@ func (s *State) ChunkUsers(chunks map[chunk.Hash]bool, cursor string) (users []s
 func (s *State) valuesOfRecord(prefix, name string, b []byte) (user string, values []*chunk.Manifest) {
 	namespace, _, _ := strings.Cut(name, "/")
 	switch prefix {
+	case retention.CachedPrefix:
+		result := record.MustDecodeTask(b)
+		return "the cached results of job " + result.Job, append(result.ProductFiles(), result.LargeResult)
 	case loops.HistoryFilesPrefix:
 		bundle := loops.ReadBundleRecord(b)
 		return "loop " + bundle.Loop, []*chunk.Manifest{&bundle.Files}

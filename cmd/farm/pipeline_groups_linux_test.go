@@ -164,7 +164,8 @@ cat * >'a'
 }
 
 func (f commandFarm) testIgnoredStandardInput(t *testing.T) {
-	for _, script := range []string{"echo a | farm run -- echo ran", "echo a | timeout 60 farm run -- echo ran", "farm run -- echo ran <raw/a.csv; exit"} {
+	for _, script := range []string{"echo a | farm run -- echo ran", "echo a | timeout 60 farm run -- echo ran", "farm run -- echo ran <raw/a.csv; exit",
+		"j=$(farm run --detach -- true); echo a | farm run --from-all $j -- echo ran"} {
 		f.shell(t, script).has(t, 2, "--in -", "</dev/null")
 	}
 	f.shell(t, "cat raw/a.csv | while read line; do farm run -- echo ran; done").prints(t, "ran\nran\n")
@@ -188,11 +189,21 @@ func (f commandFarm) testReuseRebuildsOutputs(t *testing.T) {
 	const job = "farm run --here --reuse --files 'raw/*' -- ./convert {}"
 	f.shell(t, job+" && rm out/b.csv && "+job+" && ls out").prints(t, "a.csv\nb.csv\nc.csv\n")
 	f.shell(t, "echo 4 >raw/d.csv; "+job).has(t, 0, "reused 3 inputs, computed 1")
+	// Neither a trial with one input nor a detached job makes farm forget a removal.
+	f.shell(t, "rm out/*; farm run --here --reuse --files raw/a.csv -- ./convert {} && "+job+" && ls out").prints(t, "a.csv\nb.csv\nc.csv\nd.csv\n")
+	const detached = "farm job wait $(farm run --detach --here --reuse --grid n=1 -- sh -c 'sh write $0' {n}) >&2; "
+	f.shell(t, "echo 'echo $1 >written' >write; "+detached+"rm written; "+detached+"cat written").prints(t, "1\n")
 
 	const collect = "farm run --here --reuse --files 'raw/*' --bash -- 'tail -n 1 {} >>all'"
 	f.shell(t, collect+" && echo 5 >raw/e.csv && "+collect+" && sort all").prints(t, "1\n2\n3\n4\n5\n")
 	f.shell(t, "echo 6 >raw/a.csv; "+collect).has(t, 4, "remove it")
 	f.shell(t, "rm all; "+collect+" && sort all").prints(t, "2\n3\n4\n5\n6\n")
+}
+
+func (f commandFarm) testDiscardedFilesAreNotReused(t *testing.T) {
+	const pipeline = "farm run --detach --reuse %s --grid s=a,b --bash -- 'echo {s} >tool.log' | farm run --reuse --from-all - -- ls"
+	f.shell(t, fmt.Sprintf(pipeline, "")).has(t, 1, "--keep-files=false")
+	f.shell(t, fmt.Sprintf(pipeline, "--keep-files=false")).prints(t, "")
 }
 
 func TestVariantCallingEqualsSnakemake(t *testing.T) {

@@ -126,7 +126,7 @@ func TestPipelines(t *testing.T) {
 		"SparedJobs": commandFarm.testFailedPipeSparesOtherJobs, "Groups": commandFarm.testGroupsEqualShellLoops,
 		"TaskRetry": commandFarm.testTaskRetryFinishesThePipeline, "Preview": commandFarm.testPreviewOfAPipe,
 		"IgnoredInput": commandFarm.testIgnoredStandardInput, "Reach": commandFarm.testReuseWatchesWhatRunsReach,
-		"Outputs": commandFarm.testReuseRebuildsOutputs,
+		"Outputs": commandFarm.testReuseRebuildsOutputs, "Discard": commandFarm.testDiscardedFilesAreNotReused,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

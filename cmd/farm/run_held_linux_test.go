@@ -115,3 +115,34 @@ func TestDetachedJobContinuesWithTheNextFarm(t *testing.T) {
 	u.want(0, "", "queue", "resume", "later")
 	u.want(0, "", "run", "--here", "-j", "2", "--bash", "--", "until [ -e ran ]; do sleep 0.05; done")
 }
+
+func TestPipelineIsHeldAsAWhole(t *testing.T) {
+	tier.Nightly(t)
+	t.Parallel()
+	needSandbox(t)
+	u, c := oneNodeFarm(t)
+	u.want(0, "", "queue", "pause", "later")
+	u.want(0, "", "run", "--here", "--detach", "--id", "first", "--queue", "later", "--", "touch", "ran")
+	total := farmProcess(t.Context(), u.dir, "run", "--here", "--id", "total", "--from-all", "first", "--", "true")
+	total.Env = append(total.Env, u.env...)
+	if err := total.Start(); err != nil {
+		t.Fatal(err)
+	}
+	await(t, "the total has its input", func() bool {
+		return strings.Contains(u.want(0, "", "job", "list", "-o", "{{.id}} {{.state}}"), "total running")
+	})
+	_ = total.Process.Kill()
+	_ = total.Wait()
+	if err := errors.Join(c.Kill(0), c.Stop()); err != nil {
+		t.Fatal(err)
+	}
+	u.want(0, "", "queue", "resume", "later")
+	u.want(0, "", "run", "--here", "--", "true")
+	if fileExists(filepath.Join(u.dir, "ran")) {
+		t.Fatal("the first stage has run behind the user's back")
+	}
+	u.want(0, "", "job", "wait", "total")
+	if !fileExists(filepath.Join(u.dir, "ran")) {
+		t.Error("the first stage has not run before the total")
+	}
+}

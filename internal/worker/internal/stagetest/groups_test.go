@@ -109,8 +109,22 @@ func TestUnevenChangesStopTheTotal(t *testing.T) {
 	}
 	u.want(u.run(fromAll(total, u.run(fromAll(shell("echo + >> z.1.fq"), a)))), "dependency: …--pass-files…")
 	u.want(u.run(fromAll(total, u.run(from(shell("echo + >> {}.1.fq"), a)))), "a + z +\n")
+	// A file that all runs remove does not hide the repair.
+	u.want(u.run(fromAll(total, u.run(from(shell("rm log.*; test {} = a || echo + | tee -a *.fq"), a)))), "dependency: …--pass-files…")
 	// A function that takes no files is not affected.
 	u.want(u.run(fromAll(u.cell("Count"), u.run(from(shell("test {} = a || rm *.fq; echo 1"), a)))), "2")
+}
+
+func TestEvenChangesOfDifferentProducts(t *testing.T) {
+	u := use(t)
+	for _, create := range []string{
+		"echo 1 > {}.txt; echo > log.txt", // the names have another order in each product
+		"echo 1 > {}.txt; test {} = a || echo > {}.warnings",
+		"echo 1 > {}.txt; echo > {}.summary.txt; test {} = a || touch {}.part2.txt",
+	} {
+		packed := u.run(from(shell("gzip {}.txt; rm -f *.part*"), u.run(shell(create), "a", "z")))
+		u.want(u.run(fromAll(shell("zcat *.gz | wc -l"), packed)), "2\n")
+	}
 }
 
 func TestPassedFilesAreReferences(t *testing.T) {

@@ -114,20 +114,31 @@ func (c *collector) addTreatment(outcome *api.Outcome, bundles []inheritedBundle
 	outcome.Treatment = slices.Sorted(maps.Keys(words))[:min(len(words), mapjob.MaxTreatmentWords)]
 }
 
-// treatmentOf describes which files of a product are changed. The names contain the sample, so only
-// their extensions can be compared between products. The pattern "*" tells whether any file is changed.
+// treatmentOf describes which files of a product are changed, by patterns of their names. The names
+// contain the sample, so only their ends can be compared between products: the extension, and if that is
+// not enough, the part before it too, as in "*_R1.fq". The pattern "*" tells whether any file is changed.
 func treatmentOf(names []string, isChanged func(string) bool) map[string]rune {
 	const changed, left, mixed = 'c', 'l', 'm'
 	marks := map[string]rune{"*": left}
-	for _, name := range names {
-		pattern, mark := "*/"+text.Clip(text.Valid(path.Ext(name)), mapjob.MaxTreatmentBytes/2), left
+	patternOf := func(end string) string { return "*/" + text.Clip(text.Valid(end), mapjob.MaxTreatmentBytes/2) }
+	note := func(name, end string) {
+		mark := rune(left)
 		if isChanged(name) {
 			marks["*"], mark = changed, changed
 		}
-		if cmp.Or(marks[pattern], mark) != mark {
+		if cmp.Or(marks[patternOf(end)], mark) != mark {
 			mark = mixed
 		}
-		marks[pattern] = mark
+		marks[patternOf(end)] = mark
+	}
+	for _, name := range names {
+		note(name, path.Ext(name))
+	}
+	for _, name := range names {
+		extension := path.Ext(name)
+		if i := strings.LastIndexAny(strings.TrimSuffix(name, extension), "._-/"); i >= 0 && marks[patternOf(extension)] == mixed {
+			note(name, name[i:])
+		}
 	}
 	return marks
 }

@@ -42,7 +42,7 @@ var paths = []path{
 	// Submission and completion of a task: in fsm with the write to disk, in fsm, and in
 	// scheduler.Step.
 	{name: "store", prepare: store, calls: 2, tasks: storedTasks, objects: 23, bytes: 4440},
-	{name: "apply", prepare: apply, calls: 60, tasks: 1, objects: 22, bytes: 2792, exact: true},
+	{name: "apply", prepare: apply, calls: 60, tasks: 1, objects: 22, bytes: 2936, exact: true},
 	{name: "step", prepare: step, calls: 60, tasks: 1, objects: 10, bytes: 1312, exact: true},
 	// Reading a finished task from disk.
 	{name: "read", prepare: read, calls: 60, tasks: 1, objects: 8, bytes: 1248, exact: true},
