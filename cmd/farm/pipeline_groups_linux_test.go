@@ -202,7 +202,7 @@ func (f commandFarm) testReuseRebuildsOutputs(t *testing.T) {
 
 func (f commandFarm) testDiscardedFilesAreNotReused(t *testing.T) {
 	const pipeline = "farm run --detach --reuse %s --grid s=a,b --bash -- 'echo {s} >tool.log' | farm run --reuse --from-all - -- ls"
-	f.shell(t, fmt.Sprintf(pipeline, "")).has(t, 1, "--keep-files=false")
+	f.shell(t, fmt.Sprintf(pipeline, "")).has(t, exitRefused, "--keep-files=false")
 	f.shell(t, fmt.Sprintf(pipeline, "--keep-files=false")).prints(t, "")
 }
 

@@ -61,6 +61,7 @@ func TestRulesOfJobs(t *testing.T) {
 	t.Run("another limit", f.testAnotherLimit)
 	t.Run("signals", f.testSignals)
 	t.Run("expired inputs", f.testExpiredInputs)
+	t.Run("retry of a fold that rejects a result", f.testRefoldSkipsRejectedResult)
 	t.Run("fold that cannot begin", f.testFailedBegin)
 	t.Run("fold that cannot run yet", f.testWaitingFold)
 }
@@ -200,7 +201,7 @@ func (f ruledFarm) testAnotherLimit(t *testing.T) {
 	if r := f.run(t, inputs, "map --max-failures 1"+rest); r.code != exitFailed || r.out != "1\nnull\n3\n" || !strings.Contains(r.err, "earlier result") {
 		t.Errorf("with a higher limit: %+v", r)
 	}
-	f.run(t, inputs, "map --detach"+rest).has(t, 0, "continues after failed inputs")
+	f.run(t, inputs, "map --detach"+rest).has(t, 0, "submitted job limits")
 	f.run(t, "", "job wait limits").has(t, exitFailed, "job limits failed")
 	f.run(t, "", "job retry limits").has(t, 0)
 	f.run(t, "", "job wait limits").has(t, exitFailed, "job limits failed")
@@ -244,6 +245,42 @@ func (f ruledFarm) testWaitingFold(t *testing.T) {
 	f.run(t, "1\n2\n", "map --detach --id later --call F --fold later:Add --fold-any-order --chunk 2 --arg gap=+ f.go").prints(t, "later\n")
 	f.run(t, "", "queue resume default").has(t, 0)
 	f.run(t, "", "job wait later").prints(t, "\"^+1+2\"\n")
+}
+
+func (f ruledFarm) testRefoldSkipsRejectedResult(t *testing.T) {
+	const program = `
+import (
+	"errors"
+	"farm"
+	"strings"
+)
+
+var folded []int
+
+// F fails for 2 until the job is retried, which gives that input a task with a longer ID.
+func F(n int) (int, error) {
+	if n == 2 && !strings.Contains(farm.TaskID(), "/") {
+		return 0, errors.New("not yet")
+	}
+	return n, nil
+}
+
+func Add(n int) ([]int, error) {
+	if n == 5 {
+		return nil, errors.New("never")
+	}
+	folded = append(folded, n)
+	return folded, nil
+}
+`
+	if err := os.WriteFile(filepath.Join(f.dir, "refold.go"), []byte(program), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	f.run(t, "1\n2\n3\n4\n5\n6\n", "map --id refold --chunk 3 --max-failures -1 --call F --fold refold:Add refold.go").has(t, exitFailed)
+	f.run(t, "", "get refold folded").prints(t, "[1,3,4,6]\n")
+	f.run(t, "", "job retry refold").has(t, 0)
+	f.run(t, "", "job wait refold").has(t, exitFailed, "never")
+	f.run(t, "", "get refold folded").prints(t, "[1,2,3,4,6]\n")
 }
 
 func (f ruledFarm) testFailedBegin(t *testing.T) {
