@@ -10,6 +10,7 @@ import (
 	"farm/tasks/internal/job"
 	"farm/tasks/internal/job/deliver"
 	"farm/tasks/internal/job/read"
+	"farm/tasks/internal/job/send"
 )
 
 // ResultOptions configure MapRun.ResultsWith and Client.JobResultsWith.
@@ -51,6 +52,8 @@ func (c *Client) JobResultsWith(ctx context.Context, id string, o ResultOptions)
 	return func(yield func(InputResult, error) bool) {
 		if err := job.Results(ctx, c.farm, id, true /* keepInputs */, c.outputTo(o, yield)); err != nil {
 			yield(InputResult{}, fmt.Errorf("results of job %s: %w", id, publicError(err)))
+		} else if read, err := c.farm.Job(ctx, id); err == nil { // the results are complete even without the job
+			send.NoteOutputs(ctx, c.farm, read)
 		}
 	}
 }

@@ -91,7 +91,7 @@ func (l Line) Exported() []string {
 	(&scope{use: direct, set: map[string]bool{}}).noteScriptFile(args)
 	names := slices.Clone(inLine.needed)
 	for _, run := range slices.Concat(inLine.files, direct.files) {
-		names = append(names, run.needed()...)
+		names = append(names, run.needed(0)...)
 	}
 	names = slices.DeleteFunc(names, func(name string) bool { return !l.isExported(name) })
 	slices.Sort(names)

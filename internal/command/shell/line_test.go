@@ -68,11 +68,12 @@ func TestExportedVariablesOfScriptFiles(t *testing.T) {
 	dir := t.TempDir()
 	t.Chdir(dir)
 	t.Setenv("RATE", "3")
-	if err := errors.Join(os.Mkdir("bin", 0o700), os.WriteFile("bin/s", []byte("#!/bin/sh\necho $RATE\n"), 0o700)); err != nil {
+	if err := errors.Join(os.Mkdir("bin", 0o700), os.WriteFile("outer", []byte("#!/bin/sh\nbin/s\n./outer\n"), 0o700),
+		os.WriteFile("bin/s", []byte("#!/bin/sh\necho $RATE\n"), 0o700)); err != nil {
 		t.Fatal(err)
 	}
 	for line, want := range map[string]string{ // | separates arguments, and a single one is a script
-		"bin/s|1": "RATE", "bash|-e|bin/s": "RATE", dir + "/bin/s|1": "RATE", "cd bin && ./s": "RATE", "nice bin/s >out": "RATE",
+		"bin/s|1": "RATE", "./outer|1": "RATE", "bash|-e|bin/s": "RATE", dir + "/bin/s|1": "RATE", "cd bin && ./s": "RATE", "nice bin/s >out": "RATE",
 		"wc|-l|bin/s": "", "source env && bin/s": "", "RATE=1 bin/s": "", "env|RATE=1|bin/s": "", "bash|-l|bin/s": "",
 	} {
 		l := Line{Command: strings.Split(line, "|"), Bash: !strings.Contains(line, "|")}

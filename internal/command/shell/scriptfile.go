@@ -15,12 +15,14 @@ const (
 	maxScriptBytes = 128 << 10
 	// maxKnownScripts is the number of files whose variables knownScripts has.
 	maxKnownScripts = 16
+	// maxScriptDepth is the number of scripts in a chain of calls that farm follows.
+	maxScriptDepth = 3
 )
 
-// scriptFile has the variables that a version of a file needs.
+// scriptFile describes a version of a file.
 type scriptFile struct {
-	info  os.FileInfo
-	names []string
+	info os.FileInfo
+	use  *variableUse // nil if the file is no shell script
 }
 
 // knownScripts saves parsing, because all inputs of a job run the same scripts.
@@ -31,9 +33,9 @@ var shellLine = regexp.MustCompile(`^#!\s*(\S*/env\s+|\S*/)(ba|da)?sh\b`)
 
 // scriptRun is a command that runs a file, which can be a shell script of the user.
 type scriptRun struct {
-	name       string
-	isForShell bool            // it is the argument of sh or bash
-	set        map[string]bool // the variables that the command line has set for it
+	name, folder string          // both from the folder of the command line
+	isForShell   bool            // it is the argument of sh or bash
+	set          map[string]bool // the variables that the command line has set for it
 }
 
 // noteScriptFile records the file that a command runs. A program in PATH is no script of the user.
@@ -42,7 +44,7 @@ func (s *scope) noteScriptFile(args []string) {
 	if program < 0 || s.hasUnseenCode {
 		return
 	}
-	run := scriptRun{name: args[program], set: maps.Clone(s.set)}
+	run := scriptRun{name: args[program], folder: s.folder, set: maps.Clone(s.set)}
 	if base := path.Base(run.name); base == "sh" || base == "bash" {
 		letters, next := shellOptions(args, program+1)
 		if strings.ContainsAny(letters, "cil") || next >= len(args) {
@@ -65,18 +67,30 @@ func (s *scope) noteScriptFile(args []string) {
 
 // needed returns the variables that the script can only get from the environment of the command line.
 // A script with an absolute path counts only in the current folder, because others belong to the system.
-func (r scriptRun) needed() []string {
+func (r scriptRun) needed(depth int) []string {
 	if path.IsAbs(r.name) {
 		if folder, err := os.Getwd(); err != nil || !strings.HasPrefix(r.name, folder+"/") {
 			return nil
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(neededByFile(r.name, r.isForShell)), func(name string) bool { return r.set[name] })
+	use := useInFile(r.name, r.isForShell)
+	if use == nil || depth == maxScriptDepth {
+		return nil
+	}
+	names := slices.Clone(use.needed)
+	for _, inner := range use.files {
+		if !path.IsAbs(inner.name) {
+			inner.name = path.Join(r.folder, inner.name)
+		}
+		inner.folder = path.Join(r.folder, inner.folder)
+		names = append(names, inner.needed(depth+1)...)
+	}
+	return slices.DeleteFunc(names, func(name string) bool { return r.set[name] })
 }
 
-// neededByFile returns the variables that a file needs if it is a shell script. Unless a shell is known
+// useInFile returns the use of variables in a file, or nil if it is no shell script. Unless a shell is known
 // to read it, the file must be executable, and name a shell in its first line.
-func neededByFile(name string, isForShell bool) []string {
+func useInFile(name string, isForShell bool) *variableUse {
 	const executableBits = 0o111
 	info, err := os.Stat(name)
 	if err != nil || !info.Mode().IsRegular() || info.Size() > maxScriptBytes || (!isForShell && info.Mode()&executableBits == 0) {
@@ -88,13 +102,13 @@ func neededByFile(name string, isForShell bool) []string {
 	}
 	for _, script := range known {
 		if os.SameFile(script.info, info) && script.info.ModTime().Equal(info.ModTime()) && script.info.Size() == info.Size() {
-			return script.names
+			return script.use
 		}
 	}
 	script := scriptFile{info: info}
 	if text, err := os.ReadFile(name); err == nil && (isForShell || shellLine.Match(text)) {
-		script.names = variablesOf([]string{"bash", "-c", string(text)}).needed
+		script.use = variablesOf([]string{"bash", "-c", string(text)})
 	}
 	knownScripts.Store(new(append([]scriptFile{script}, known[:min(len(known), maxKnownScripts-1)]...)))
-	return script.names
+	return script.use
 }

@@ -3,6 +3,7 @@ package dashboard
 import (
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"testing"
 
@@ -37,7 +38,7 @@ func TestPagesShowCommands(t *testing.T) {
 	token, _ := f.newToken(t, tasks.TokenOptions{})
 	u := f.signIn(t, token)
 	for path, texts := range map[string][]string{
-		"job?id=" + id:         {"grep &#39;&lt;b&gt;&#39;", "Shared files: ", "--out-dir DIR " + id},
+		"job?id=" + id:         {"grep &#39;&lt;b&gt;&#39;", "Shared files: "},
 		"task?id=" + id + ".0": {"grep &#39;&lt;b&gt;&#39; first", "Shared files: ", "<code>KEY</code>", "read:nowhere", "--allow commands"},
 	} {
 		_, page := u.get(path)
@@ -46,6 +47,26 @@ func TestPagesShowCommands(t *testing.T) {
 				t.Errorf("%s lacks %s, or shows the value of a variable:\n%s", path, text, page)
 			}
 		}
+	}
+}
+
+func TestPageOfAJobOffersItsFiles(t *testing.T) {
+	tier.Nightly(t)
+	f := sharedFarm(t)
+	token, _ := f.newToken(t, tasks.TokenOptions{})
+	u := f.signIn(t, token)
+	for line, want := range map[string][]string{
+		"test {} != 2 && echo 123 >{}.txt": {"2 output files", "<code>3.txt</code>", "--max-failures -1 --out-dir", "Download files"},
+		"true {}":                          nil,
+	} {
+		m := tasks.Map{ID: "files-" + tasks.NewID(), Command: []string{line}, Shell: true}
+		must(f.Map(m, tasks.Values([]int{1, 2, 3})).Submit(t.Context()))(t)
+		must(f.JobHandle(m.ID).Wait(t.Context()))(t)
+		_, page := u.get("job?id=" + m.ID)
+		if slices.ContainsFunc(want, func(text string) bool { return !strings.Contains(page, text) }) || strings.Contains(page, "Download files") != (want != nil) {
+			t.Errorf("%s: want %q in\n%s", line, want, page)
+		}
+		check(t, f.RemoveJob(t.Context(), m.ID))
 	}
 }
 
@@ -76,6 +97,9 @@ func TestPagesShowAPipeline(t *testing.T) {
 	b.see("#skipped", "has failed in job share")
 	b.until("!$('#failures')")
 	b.audit("pipeline-failed")
+	b.open("task?id=count.0")
+	b.see(".state", "skipped")
+	b.until("!$('#cautions') && !document.body.innerText.includes('null')")
 	for _, id := range []string{"count", "twice", "share"} {
 		check(t, f.RemoveJob(t.Context(), id))
 	}

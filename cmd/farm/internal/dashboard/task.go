@@ -138,7 +138,7 @@ func (v *visit) inputOf(ctx context.Context, t *tasks.Info) (*shownInput, error)
 		shown.Env = slices.Sorted(maps.Keys(in.Env)) // only the names, because values can be secrets
 		shown.Attachments = attachmentsOf(attachment{"Program for " + strings.Join(in.Archs, " and "), in.ProgramBytes},
 			attachment{"Shared files", in.SharedBytes}, attachment{"Input files", in.InputBytes})
-		if n := min(len(in.Inputs), tasks.MaxChunk); n > 0 {
+		if n := min(len(in.Inputs), tasks.MaxChunk); n > 1 || (n == 1 && inputText(in.Inputs[0]) != "") {
 			shown.Inputs = newGrid(int(in.First), present.NewTable(in.Inputs[:n]))
 			shown.Omitted = len(in.Inputs) - n
 		}

@@ -115,6 +115,18 @@ func TestUnevenChangesStopTheTotal(t *testing.T) {
 	u.want(u.run(fromAll(u.cell("Count"), u.run(from(shell("test {} = a || rm *.fq; echo 1"), a)))), "2")
 }
 
+func TestUnevenChangesBehindOtherChanges(t *testing.T) {
+	u := use(t)
+	for create, repair := range map[string]string{
+		"touch {}_R1.fq.gz {}_R2.fq.gz":                       "case {} in a) echo > a_R1.fq.gz;; *) echo > z_R2.fq.gz; esac",
+		"touch tumor_{}.csv normal_{}.csv":                    "case {} in a) echo > tumor_a.csv;; *) echo > normal_z.csv; esac",
+		"touch {}.log; echo > {}.csv; test {} = z || gzip *v": "echo >> {}.log; test {} = z || gunzip a.csv.gz",
+	} {
+		repaired := u.run(from(shell(repair), u.run(shell(create), "a", "z")))
+		u.want(u.run(fromAll(shell("ls"), repaired)), "dependency: …--pass-files…")
+	}
+}
+
 func TestEvenChangesOfDifferentProducts(t *testing.T) {
 	u := use(t)
 	for _, create := range []string{

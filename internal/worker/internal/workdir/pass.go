@@ -105,40 +105,84 @@ func (c *collector) addTreatment(outcome *api.Outcome, bundles []inheritedBundle
 			outcome.ChangedFile = text.Clip(text.Valid(b.names[i]), maxExample)
 		}
 	}
-	words := map[string]bool{}
+	createdExtensions := map[string]bool{}
+	for _, o := range c.outputs {
+		createdExtensions[path.Ext(o.Name)] = true
+	}
+	unique := map[string]bool{}
 	for key, list := range names {
-		for pattern, mark := range treatmentOf(list, isChanged) {
-			words[fmt.Sprintf("%s %d %c", pattern, key.feed, mark)] = true
+		for subject, mark := range treatmentOf(list, isChanged, createdExtensions) {
+			unique[fmt.Sprintf("%s %d %c", text.Clip(text.Valid(subject), mapjob.MaxTreatmentBytes/2), key.feed, mark)] = true
 		}
 	}
-	outcome.Treatment = slices.Sorted(maps.Keys(words))[:min(len(words), mapjob.MaxTreatmentWords)]
+	// The short subjects are the general ones, so they come first.
+	words := slices.SortedFunc(maps.Keys(unique), func(a, b string) int { return cmp.Or(cmp.Compare(len(a), len(b)), cmp.Compare(a, b)) })
+	outcome.Treatment = words[:min(len(words), mapjob.MaxTreatmentWords)]
 }
 
-// treatmentOf describes which files of a product are changed, by patterns of their names. The names
-// contain the sample, so only their ends can be compared between products: the extension, and if that is
-// not enough, the part before it too, as in "*_R1.fq". The pattern "*" tells whether any file is changed.
-func treatmentOf(names []string, isChanged func(string) bool) map[string]rune {
-	const changed, left, mixed = 'c', 'l', 'm'
-	marks := map[string]rune{"*": left}
-	patternOf := func(end string) string { return "*/" + text.Clip(text.Valid(end), mapjob.MaxTreatmentBytes/2) }
-	note := func(name, end string) {
-		mark := rune(left)
-		if isChanged(name) {
-			marks["*"], mark = changed, changed
+// The marks of a treatment.
+const (
+	changedMark = 'c'
+	leftMark    = 'l'
+	mixedMark   = 'm'
+)
+
+// treatmentOf describes what a run has done to the files of a product. The names contain the sample, so
+// it marks only subjects that all products have in common:
+//
+//   - whether any file is changed
+//     .csv        the files with an extension
+//     .gz/R1      one of them, if they differ: the part of its name that tells it from the others
+//     new .csv    whether the run has made such a file in place of one that it could have received
+func treatmentOf(names []string, isChanged func(string) bool, createdExtensions map[string]bool) map[string]rune {
+	markOf := func(names ...string) rune {
+		switch {
+		case !slices.ContainsFunc(names, isChanged):
+			return leftMark
+		case slices.ContainsFunc(names, func(name string) bool { return !isChanged(name) }):
+			return mixedMark
 		}
-		if cmp.Or(marks[patternOf(end)], mark) != mark {
-			mark = mixed
+		return changedMark
+	}
+	byExtension := map[string][]string{}
+	for _, name := range names {
+		byExtension[path.Ext(name)] = append(byExtension[path.Ext(name)], name)
+	}
+	marks := map[string]rune{"*": leftMark}
+	for extension, list := range byExtension {
+		marks[extension] = markOf(list...)
+		if marks[extension] == mixedMark {
+			for i, part := range distinctParts(list) {
+				marks[extension+"/"+part] = markOf(list[i])
+			}
 		}
-		marks[patternOf(end)] = mark
+		if marks[extension] == leftMark && !createdExtensions[extension] {
+			marks["new "+extension] = leftMark
+		}
 	}
-	for _, name := range names {
-		note(name, path.Ext(name))
-	}
-	for _, name := range names {
-		extension := path.Ext(name)
-		if i := strings.LastIndexAny(strings.TrimSuffix(name, extension), "._-/"); i >= 0 && marks[patternOf(extension)] == mixed {
-			note(name, name[i:])
+	if markOf(names...) != leftMark {
+		marks["*"] = changedMark
+		for extension := range createdExtensions {
+			if byExtension[extension] == nil {
+				marks["new "+extension] = changedMark
+			}
 		}
 	}
 	return marks
+}
+
+// distinctParts returns names without the words that all of them contain.
+func distinctParts(names []string) (parts []string) {
+	isSeparator := func(r rune) bool { return strings.ContainsRune("._-/", r) }
+	occurrences := map[string]int{}
+	for _, name := range names {
+		for _, word := range slices.Compact(slices.Sorted(strings.FieldsFuncSeq(name, isSeparator))) {
+			occurrences[word]++
+		}
+	}
+	for _, name := range names {
+		words := slices.DeleteFunc(strings.FieldsFunc(name, isSeparator), func(word string) bool { return occurrences[word] == len(names) })
+		parts = append(parts, strings.Join(words, "."))
+	}
+	return parts
 }
