@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
+	"os"
 	"slices"
 
 	"farm/internal/api"
@@ -52,19 +54,36 @@ func (t *Task) addProcess(msg *api.Submit, kind *kinds.Kind) error {
 	work.KeepFailedFiles = t.KeepFailedFiles
 	// Leftovers says what happens to the created files if the task has no KeepFiles.
 	msg.Leftovers = api.LeftoversOf(msg.Kind, !t.DiscardFiles)
+	env := t.Env
 	if kind.Name == kinds.Command {
 		if work.Argv, err = t.commandArgs(); err != nil {
 			return conn.Invalid(err)
 		}
 		if !t.IgnoreExported {
 			work.Exported = shell.Line{Command: work.Argv, Env: t.Env}.Exported()
+			work.Exported, env = sendUserName(work.Exported, env)
 		}
 	}
 	if err := t.addMethod(msg); err != nil {
 		return conn.Invalid(err)
 	}
-	work.Env, err = payload.Environment(t.Env)
+	work.Env, err = payload.Environment(env)
 	return err
+}
+
+// sendUserName moves the user's name from the variables that a command lacks to those that it gets. Each
+// login exports it, and it is no secret.
+func sendUserName(lacking []string, env map[string]string) (stillLacking []string, sent map[string]string) {
+	for _, name := range lacking {
+		if name != "USER" && name != "LOGNAME" {
+			stillLacking = append(stillLacking, name)
+			continue
+		}
+		withName := map[string]string{name: os.Getenv(name)}
+		maps.Copy(withName, env)
+		env = withName
+	}
+	return stillLacking, env
 }
 
 // checkProcess returns an error if the fields of a program or command contradict each other.

@@ -3,6 +3,7 @@ package tasks
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -137,6 +138,11 @@ func TestMapChecksItsCommandLine(t *testing.T) {
 			if _, err := submission(Map{Command: []string{script}, Shell: true}); !errors.Is(err, ErrInvalid) {
 				t.Errorf("%s: %v", script, err)
 			}
+		}
+		t.Setenv("USER", "ada")
+		named, err := submission(Map{Command: []string{"echo {seed} $USER"}, Shell: true})
+		if work := named.GetWork(); err != nil || len(work.Exported) > 0 || !strings.Contains(fmt.Sprintf("%s", work.Env), "ada") {
+			t.Errorf("a command that reads $USER is %v, %v", work, err)
 		}
 		for ignore, want := range map[bool]string{false: "MODE", true: ""} {
 			s, err := submission(Map{Command: []string{"echo {seed} $MODE"}, Shell: true, IgnoreExported: ignore})

@@ -125,10 +125,10 @@ func useIn(args []string) *variableUse {
 // isExported reports whether this process has a variable that the command would lack.
 func (l Line) isExported(name string) bool {
 	_, isSent := l.Env[name]
-	return !isSent && os.Getenv(name) != "" && !slices.Contains(folderVariables, name)
+	return !isSent && os.Getenv(name) != "" && !slices.Contains(folderVariables, name) && name != "TERM" // a run has no terminal
 }
 
-// folderVariables are in every run. Many scripts read only these, and then need no parsing.
+// folderVariables are in every run.
 var folderVariables = []string{"HOME", "PATH", "PWD", "TMPDIR"}
 
 // isInName reports whether the name of a variable can have a character.

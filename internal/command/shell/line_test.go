@@ -74,7 +74,7 @@ func TestExportedVariablesOfScriptFiles(t *testing.T) {
 	}
 	for line, want := range map[string]string{ // | separates arguments, and a single one is a script
 		"bin/s|1": "RATE", "./outer|1": "RATE", "bash|-e|bin/s": "RATE", dir + "/bin/s|1": "RATE", "cd bin && ./s": "RATE", "nice bin/s >out": "RATE",
-		"wc|-l|bin/s": "", "source env && bin/s": "", "RATE=1 bin/s": "", "env|RATE=1|bin/s": "", "bash|-l|bin/s": "",
+		"wc|-l|bin/s": "", "source env && bin/s": "", "export $(cat env); bin/s": "", "RATE=1 bin/s": "", "env|RATE=1|bin/s": "", "bash|-l|bin/s": "",
 	} {
 		l := Line{Command: strings.Split(line, "|"), Bash: !strings.Contains(line, "|")}
 		if got := strings.Join(l.Exported(), " "); got != want {

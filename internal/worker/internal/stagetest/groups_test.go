@@ -137,6 +137,8 @@ func TestEvenChangesOfDifferentProducts(t *testing.T) {
 		packed := u.run(from(shell("gzip {}.txt; rm -f *.part*"), u.run(shell(create), "a", "z")))
 		u.want(u.run(fromAll(shell("zcat *.gz | wc -l"), packed)), "2\n")
 	}
+	mates := u.run(shell("touch {}_1.fq {}_2.fq"), "ctrl_1", "ctrl_2")
+	u.want(u.run(fromAll(shell("cat *.fq"), u.run(from(shell("echo 1 > {}_1.fq"), mates)))), "1\n1\n")
 }
 
 func TestPassedFilesAreReferences(t *testing.T) {

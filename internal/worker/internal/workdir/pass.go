@@ -171,17 +171,23 @@ func treatmentOf(names []string, isChanged func(string) bool, createdExtensions 
 	return marks
 }
 
-// distinctParts returns names without the words that all of them contain.
+// distinctParts returns names without the words with which all of them begin or end.
 func distinctParts(names []string) (parts []string) {
-	isSeparator := func(r rune) bool { return strings.ContainsRune("._-/", r) }
-	occurrences := map[string]int{}
+	var lists [][]string
 	for _, name := range names {
-		for _, word := range slices.Compact(slices.Sorted(strings.FieldsFuncSeq(name, isSeparator))) {
-			occurrences[word]++
+		lists = append(lists, strings.FieldsFunc(name, func(r rune) bool { return strings.ContainsRune("._-/", r) }))
+	}
+	for range 2 { // from the beginning, and then from the end
+		for !slices.ContainsFunc(lists, func(words []string) bool { return len(words) == 0 || words[0] != lists[0][0] }) {
+			for i := range lists {
+				lists[i] = lists[i][1:]
+			}
+		}
+		for _, words := range lists {
+			slices.Reverse(words)
 		}
 	}
-	for _, name := range names {
-		words := slices.DeleteFunc(strings.FieldsFunc(name, isSeparator), func(word string) bool { return occurrences[word] == len(names) })
+	for _, words := range lists {
 		parts = append(parts, strings.Join(words, "."))
 	}
 	return parts
