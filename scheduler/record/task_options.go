@@ -304,6 +304,11 @@ func (o *TaskOptions) write(w *optionWriter) {
 	if facts := o.Remarks.Get().ledger; facts != nil {
 		w.put(optLedger, facts.append(w.scratch[:0]))
 	}
+	o.writeStageOptions(w)
+}
+
+// writeStageOptions writes what only the task of a stage has.
+func (o *TaskOptions) writeStageOptions(w *optionWriter) {
 	if facts := o.Remarks.Get().stage; facts != nil {
 		w.put(optStage, facts.append(w.scratch[:0]))
 	}

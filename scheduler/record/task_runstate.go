@@ -167,12 +167,6 @@ func (s *RunState) set(tag uint64, r *wire.Reader) bool {
 		s.laterEvents = readLaterEvents(r)
 	case optLedger:
 		s.SetLedgerFacts(readLedgerFacts(r))
-	case optStage:
-		s.setStageFacts(readStageFacts(r))
-	case optMembers:
-		s.SetMembers(readTaskMembers(r))
-	case optPassed:
-		s.SetPassed(readPassed(r))
 	case optUnrelatedID:
 		s.unrelatedID = true
 	case optBinding:
@@ -183,6 +177,21 @@ func (s *RunState) set(tag uint64, r *wire.Reader) bool {
 		s.SentFrom = r.String()
 	case optTimerRemark:
 		s.Remarks = s.Remarks.withTimers(r.String())
+	default:
+		return s.setOfStage(tag, r)
+	}
+	return true
+}
+
+// setOfStage is set for the fields that only the task of a stage has.
+func (s *RunState) setOfStage(tag uint64, r *wire.Reader) bool {
+	switch tag {
+	case optStage:
+		s.setStageFacts(readStageFacts(r))
+	case optMembers:
+		s.SetMembers(readTaskMembers(r))
+	case optPassed:
+		s.SetPassed(readPassed(r))
 	default:
 		return false
 	}

@@ -47,7 +47,10 @@ func (p *Plan) checkLines() error {
 		return nil
 	}
 	var position uint64
-	for input := range p.earlier.groups.Inputs {
+	for input, err := range p.earlier.groups.Inputs {
+		if err != nil {
+			return err
+		}
 		if _, err := p.commandLine(input, position); err != nil {
 			return fmt.Errorf("input %d: %w", position, conn.Invalid(err))
 		}

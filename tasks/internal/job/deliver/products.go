@@ -111,7 +111,7 @@ func Entries(ctx context.Context, farm record.Farm, files *api.PassedFiles) (ent
 		r := transfer.NewReader(ctx, farm.Conn.GetChunks, manifest)
 		var index *bundle.Reader
 		index, err = bundle.NewReader(r)
-		r.Close()
+		_ = r.Close() // only the index was needed
 		if err == nil {
 			index.Omit(files.Without)
 			return index.Entries, nil

@@ -68,7 +68,10 @@ func (a *actions) previewInPipe(ctx context.Context, opts *jobOptions, name stri
 		return err
 	}
 	stage := stagePreview{Name: name, Inputs: len(preview.Inputs)}
-	for input := range datafile.Head(tasks.Values(preview.Inputs)) {
+	for input, err := range datafile.Head(tasks.Values(preview.Inputs)) {
+		if err != nil {
+			return err
+		}
 		line, err := lineOf(int64(len(stage.Lines)), input)
 		if err != nil {
 			return err
