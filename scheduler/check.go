@@ -72,7 +72,7 @@ func (s *State) CheckRecords(stop func() error) (err error) {
 		histories.add(task)
 		return s.blobs.Chunks.CheckComplete(task.LargeResult)
 	})
-	each(retention.CachedPrefix, func(_ string, b []byte) error { return s.checkCachedResult(b, held) })
+	each(retention.CachedPrefix, func(_ string, b []byte) error { return checkCachedResult(s, b, held) })
 	each(record.BodyPrefix, bodies.check)
 	if err == nil && len(bodies) > 0 {
 		return fmt.Errorf("%d tasks lack the record of their body", len(bodies))
@@ -219,7 +219,7 @@ func (l historyRecords) check(key string, _ []byte) error {
 }
 
 // checkCachedResult checks the chunks of a result in the cache, and counts its files as held.
-func (s *State) checkCachedResult(encoded []byte, held heldFiles) error {
+func checkCachedResult(s *State, encoded []byte, held heldFiles) error {
 	result, err := record.DecodeTask(encoded)
 	if err != nil {
 		return err
