@@ -72,7 +72,7 @@ func (s *State) CheckRecords(stop func() error) (err error) {
 		histories.add(task)
 		return s.blobs.Chunks.CheckComplete(task.LargeResult)
 	})
-	each(retention.CachedPrefix, func(_ string, b []byte) error { return checkCachedResult(s, b, held) })
+	each(retention.CachedPrefix, func(_ string, b []byte) error { return held.addCachedResult(b, s.blobs.Chunks.CheckComplete) })
 	each(record.BodyPrefix, bodies.check)
 	if err == nil && len(bodies) > 0 {
 		return fmt.Errorf("%d tasks lack the record of their body", len(bodies))
@@ -218,12 +218,12 @@ func (l historyRecords) check(key string, _ []byte) error {
 	return nil
 }
 
-// checkCachedResult checks the chunks of a result in the cache, and counts its files as held.
-func checkCachedResult(s *State, encoded []byte, held heldFiles) error {
+// addCachedResult adds the files of a result in the cache, and checks the chunks of its value.
+func (h heldFiles) addCachedResult(encoded []byte, checkComplete func(*chunk.Manifest) error) error {
 	result, err := record.DecodeTask(encoded)
 	if err != nil {
 		return err
 	}
-	held.addTask(result)
-	return s.blobs.Chunks.CheckComplete(result.LargeResult)
+	h.addTask(result)
+	return checkComplete(result.LargeResult)
 }

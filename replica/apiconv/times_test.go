@@ -29,7 +29,7 @@ var notShifted = []string{
 	"JobLimits.timeout", "JobLimits.memory", "CopiesReport.lacking_for",
 	"Submit.memory", "Submit.duration", "Resources.memory", "WorkerInfo.used_memory",
 	"FileID.created", "Task.took", "Task.cpu", "Task.peak_memory", "Usage.cpu", "Usage.peak_memory", "Job.cpu_micros", "Job.peak_memory", "Job.extra_time",
-	"SlowStep.bytes", "Submit.linger", "Submit.cached_since", "Step.store_every", "Step.round_time",
+	"SlowStep.bytes", "Submit.linger", "Submit.cached_since", "Submit.reuse_since", "Step.store_every", "Step.round_time",
 }
 
 // TestShiftTimes sets every signed number in every answer, and checks that ShiftTimes changes

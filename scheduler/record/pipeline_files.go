@@ -6,7 +6,6 @@ import (
 
 	"farm/internal/base/wire"
 	"farm/internal/chunk"
-	"farm/internal/work/mapjob"
 	"farm/scheduler/internal/outcome"
 )
 
@@ -72,18 +71,24 @@ type Treatment struct {
 	IsUneven    bool     // the runs differ
 }
 
+// A job takes at most these words from outcomes, and these bytes of each text, whatever a worker sends.
+const (
+	maxTreatmentWords = 64
+	maxTreatmentBytes = 100
+)
+
 // Add includes the outcome of a successful run.
 func (t *Treatment) Add(encodedOutcome []byte) {
-	clip := func(text string) string { return text[:min(len(text), mapjob.MaxTreatmentBytes)] }
+	clip := func(text string) string { return text[:min(len(text), maxTreatmentBytes)] }
 	subjectOf := func(word string) string { return word[:max(len(word)-1, 0)] }
 	words, changedFile := outcome.ReadTreatment(encodedOutcome)
 	t.ChangedFile = cmp.Or(t.ChangedFile, clip(changedFile))
-	for _, word := range words[:min(len(words), mapjob.MaxTreatmentWords)] {
+	for _, word := range words[:min(len(words), maxTreatmentWords)] {
 		word = clip(word)
 		switch i := slices.IndexFunc(t.words, func(known string) bool { return subjectOf(known) == subjectOf(word) }); {
 		case i >= 0:
 			t.IsUneven = t.IsUneven || t.words[i] != word
-		case len(t.words) < mapjob.MaxTreatmentWords:
+		case len(t.words) < maxTreatmentWords:
 			t.words = append(t.words, word)
 		}
 	}

@@ -2,7 +2,6 @@ package active
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"strings"
 
@@ -195,12 +194,12 @@ func (p *Pipelines) RemovalAllowed(job *record.Job) record.Result {
 // succeeded by now, in the order of their IDs. That is left when a client retries single tasks of
 // an earlier job. No task counts as failed then, but only a retry completes the pipeline.
 func (p *Pipelines) Stranded() []*record.Job {
-	stages := map[string]*record.Job{}
+	var stages []*record.Job
 	isMissing := func(ref record.EarlierJob) bool {
 		earlier := p.earlierJob(ref)
 		return earlier == nil || !earlier.HasSucceeded()
 	}
-	for id := range p.holds {
+	for id := range p.holds { // sorted below
 		earlier := p.jobs.Find(id)
 		if !earlier.HasSucceeded() {
 			continue
@@ -211,11 +210,12 @@ func (p *Pipelines) Stranded() []*record.Job {
 			}
 			later := p.jobs.Find(link.later)
 			if later.Stage.Skipped > 0 && !isCancelledByUser(later) && !slices.ContainsFunc(later.EarlierJobs(), isMissing) {
-				stages[later.ID] = later
+				stages = append(stages, later)
 			}
 		}
 	}
-	return slices.SortedFunc(maps.Values(stages), func(a, b *record.Job) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(stages, func(a, b *record.Job) int { return cmp.Compare(a.ID, b.ID) })
+	return slices.CompactFunc(stages, func(a, b *record.Job) bool { return a.ID == b.ID })
 }
 
 // isCancelledByUser is false for a job that the farm itself has cancelled, because it has reached
