@@ -127,7 +127,8 @@ func (f commandFarm) testGroupsEqualShellLoops(t *testing.T) {
 		r, want, runsOfMake := f.shell(t, workflowInFarm), f.shell(t, workflowInShell).out, f.runsOfMake(t, lanes)
 		rest, hasTotal := strings.CutPrefix(r.out, want)
 		runs, err := strconv.Atoi(strings.TrimSpace(rest))
-		if !hasTotal || err != nil || runs > runsOfMake || (round == 0 && runs != runsOfMake) {
+		hasSkippedWork := round == 0 && runs < runsOfMake // the first round has nothing to reuse
+		if !hasTotal || err != nil || runs > runsOfMake || hasSkippedWork {
 			t.Fatalf("round %d with the table\n%s%v\nwant %q, and at most %d runs", round, table, r, want, runsOfMake)
 		}
 	}

@@ -37,7 +37,7 @@ func earlierJobs(spec *api.JobSpec) (list []record.EarlierJob) {
 	return list
 }
 
-// shapeOf returns how the inputs of a stage relate to those of its earlier jobs.
+// shapeOf returns whether a stage pairs, spreads or groups the inputs of its earlier jobs.
 func shapeOf(spec *api.JobSpec) record.Shape {
 	switch {
 	case len(spec.GetGroupBy()) > 0:

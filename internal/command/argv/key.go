@@ -69,8 +69,8 @@ type Column struct {
 	Value json.RawMessage
 }
 
-// ColumnsOf returns the values of an input. Those of an array are called 1, 2 and so on, and a single
-// value is called FileColumn. null has none.
+// ColumnsOf returns the columns of an input. The elements of an array are named 1, 2 and so on, and a
+// single value is named FileColumn. null has no columns.
 func ColumnsOf(raw json.RawMessage) (columns []Column, isObject bool, err error) {
 	in, err := parseInput(raw)
 	switch {

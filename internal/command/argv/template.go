@@ -284,7 +284,8 @@ func (t *Template) Mentions(column string) bool {
 
 // TakesWholeInput reports whether the line depends on all columns of its input.
 func (t *Template) TakesWholeInput() bool {
-	return t.has(whole) || t.has(numbered) || t.has(attached) || (!t.isClosed && !t.NeedsInput())
+	appendsInput := !t.isClosed && !t.NeedsInput()
+	return t.has(whole) || t.has(numbered) || t.has(attached) || appendsInput
 }
 
 // Program returns the first word of the line, or "" if a placeholder or the shell may change that

@@ -93,7 +93,10 @@ func (r scriptRun) needed(depth int) []string {
 func useInFile(name string, isForShell bool) *variableUse {
 	const executableBits = 0o111
 	info, err := os.Stat(name)
-	if err != nil || !info.Mode().IsRegular() || info.Size() > maxScriptBytes || (!isForShell && info.Mode()&executableBits == 0) {
+	if err != nil || !info.Mode().IsRegular() || info.Size() > maxScriptBytes {
+		return nil
+	}
+	if isExecutable := info.Mode()&executableBits != 0; !isForShell && !isExecutable {
 		return nil
 	}
 	var known []scriptFile

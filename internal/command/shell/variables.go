@@ -109,7 +109,8 @@ func (s *scope) visit(node syntax.Node) bool {
 		return n.Value == nil
 	case *syntax.DeclClause:
 		for _, a := range n.Args {
-			s.hasUnseenCode = s.hasUnseenCode || (a.Name == nil && a.Value != nil && !strings.HasPrefix(a.Value.Lit(), "-")) // as in export $(cat .env)
+			hasComputedName := a.Name == nil && a.Value != nil && !strings.HasPrefix(a.Value.Lit(), "-") // as in export $(cat .env)
+			s.hasUnseenCode = s.hasUnseenCode || hasComputedName
 			// "local x" declares a variable without a value, whereas "export x" only passes one on.
 			if a.Naked && a.Name != nil && n.Variant.Value != "export" {
 				s.define(a.Name.Value)

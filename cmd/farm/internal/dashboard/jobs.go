@@ -323,7 +323,7 @@ type jobFiles struct {
 	Names []string
 	Count int
 	Bytes int64
-	More  bool // further inputs can have files too
+	More  bool // more inputs can have files
 }
 
 // loadFiles describes the files of a page of results. isWhole means that the page has all results of

@@ -362,7 +362,7 @@ func (x *execution) countFiles() *outcome.Failure {
 	// A process that delivers direct messages looks at HOME itself, and ends after a call that adds
 	// an entry.
 	isHomeWatched := x.attempt.OnFastPath && p.knowsDirectMessages && p.requests > 1 && p.death == nil
-	// The report must say what has become of the common files of a stage.
+	// A stage reports whether the call has changed the files that all its inputs receive.
 	reportsCommon := x.stage != nil && len(x.stage.CommonFiles) > 0 && !x.attempt.DiscardsFiles()
 	if p.folderUnchanged && (reportsCommon || (!isHomeWatched && p.folder.HasFilesInHome(x.ctx))) {
 		p.folderUnchanged = false

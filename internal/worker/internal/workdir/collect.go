@@ -102,7 +102,7 @@ type Created struct {
 	Example string // the name of one of them
 }
 
-// Count adds the files of the call to those of earlier ones. They include the new files below HOME.
+// Count adds the files that the call has created, also below HOME, to the count of earlier calls.
 func (f *Folder) Count(ctx context.Context, files *Created) {
 	c := collector{Folder: f, ctx: ctx, counted: files, withHome: true}
 	_ = c.list() // it fails only if the attempt ends or its folder vanishes, and then the report does not count

@@ -16,8 +16,8 @@ import (
 
 // An inherited file that a call has left alone is no output. It still belongs to the call's product
 // if the stage passes on its files, or if it lies in an inherited folder that the call has changed.
-// The report then refers to its bundle. The report also says which inherited files the call has
-// changed, so that the farm notices if that depends on the input.
+// Such a file travels as a reference to its bundle. The report also says which inherited files the
+// call has changed, so that the farm notices if that depends on the input.
 
 // Passing is what becomes of the inherited files that a call has left alone.
 type Passing uint8

@@ -152,8 +152,8 @@ func (o *jobOptions) kind() kinds.Name {
 	return kinds.Of("", o.Handler).Name
 }
 
-// openInputs opens and checks the inputs. If they come from the farm, their Lines are those of --grid,
-// or nil.
+// openInputs opens and checks the inputs. A stage gets its inputs from the farm, so its Lines
+// hold only the values of --grid, and are nil without that flag.
 func (o *jobOptions) openInputs(ctx context.Context) (datafile.Inputs, error) {
 	if o.inputs.fromFarm {
 		return o.openOwnInputs(ctx)

@@ -30,8 +30,12 @@ func (a *actions) refuseIgnoredInput(opts *runOptions) error {
 		return nil
 	}
 	info, err := file.Stat()
-	if err != nil || (info.Mode()&os.ModeNamedPipe == 0 && (!info.Mode().IsRegular() || info.Size() == 0)) {
+	if err != nil {
 		return nil //nolint:nilerr // a closed standard input has no data
+	}
+	isPipe, isFileWithData := info.Mode()&os.ModeNamedPipe != 0, info.Mode().IsRegular() && info.Size() > 0
+	if !isPipe && !isFileWithData {
+		return nil
 	}
 	if !isInherited(info) && hasData(file, info) {
 		return usage.Errorf("run: the command has no placeholder, so it would run once, and ignore the data on standard input; %s, or </dev/null to run it once", advice)

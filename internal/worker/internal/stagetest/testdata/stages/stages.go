@@ -118,4 +118,6 @@ func Read() (files map[string]string, err error) {
 // Copy creates a file for its argument.
 func Copy(text string) error { return os.WriteFile("copy-"+text, []byte(text), 0o666) }
 
-func Save(text string) error { return os.WriteFile(os.Getenv("HOME")+"/saved-"+text, []byte(text), 0o666) }
+func Save(text string) error {
+	return os.WriteFile(os.Getenv("HOME")+"/saved-"+text, []byte(text), 0o666)
+}
